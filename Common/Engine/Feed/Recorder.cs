@@ -451,11 +451,12 @@ internal sealed class Recorder : ILogSink
             return;
         _reportedMicros = now;
         _reported = DurableIndex;
+        CopyReport? copied = _ports.Copied?.Invoke();
         foreach (string address in _membership.ReportAddresses)
             TransferRequests.TrySendReport(
                 _ports.Transfer, address, _extent.ClusterId, _options.Id, _options.Incarnation, _extent.Limit,
-                _ports.ArchivedUntil?.Invoke() ?? default, Protocol.CommandVersions.Newest,
-                _ports.Findings?.Invoke() ?? 0, _ports.History?.Invoke() ?? default);
+                copied?.Index.Next ?? default, Protocol.CommandVersions.Newest,
+                _ports.Findings?.Invoke() ?? 0, _ports.History?.Invoke() ?? default, copied?.Gaps);
     }
 
     private long Next(long now)

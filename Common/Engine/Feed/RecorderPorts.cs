@@ -38,8 +38,8 @@ internal sealed record RecorderPorts
     /// <summary>How much of the log to cut for disk space, before <see cref="FirstNeeded"/>.</summary>
     internal Func<long>? ShortageBytes { get; init; }
 
-    /// <summary>See <see cref="ObserverReport.ArchivedUntil"/>; null: it archives no messages.</summary>
-    internal Func<LogIndex>? ArchivedUntil { get; init; }
+    /// <summary>What it reports of its messages; null: it archives none.</summary>
+    internal Func<CopyReport>? Copied { get; init; }
 
     /// <summary>See <see cref="ObserverReport.Findings"/>. It must not block; null: none are reported.</summary>
     internal Func<ulong>? Findings { get; init; }

@@ -52,8 +52,11 @@ internal sealed class ObserverReports
 internal readonly record struct ObserverReport(
     NodeId Id, ulong Incarnation, LogIndex DurableIndex, long DurableTimeMicros, long ReceivedAtMicros)
 {
-    /// <summary>It has copied all messages that were trimmed before this index.</summary>
+    /// <summary>It has copied all messages that were trimmed before this index, but for <see cref="Gaps"/>.</summary>
     internal LogIndex ArchivedUntil { get; init; }
+
+    /// <summary>The messages that it has gone on without, and still wants; null if there are none.</summary>
+    internal ReportedGap[]? Gaps { get; init; }
 
     /// <summary>The newest command version that it supports.</summary>
     internal uint CommandVersion { get; init; }

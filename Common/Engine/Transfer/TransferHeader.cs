@@ -7,8 +7,8 @@ namespace Chorus.Common.Transfer;
 /// First frame of every message of Transfer, 88 bytes, little-endian: 0 version u8 (1), 1 type u8, 2 content u8,
 /// 3 refusal u8, 4 count u32, 8 cluster id (16 bytes), 24 stream u64, 32 first u64, 40 until u64, 48 chain u64,
 /// 56 limit u64, 64 position i64, 72 length i64, 80 credit u32, 84 flags u32 (1: the chain is known, 2: a newer
-/// snapshot is wanted, 4: one may come while it is taken, 8: one is demanded). The second frame is the body, where the
-/// type has one. What a type does not use is zero.
+/// snapshot is wanted, 4: one may come while it is taken, 8: one is demanded, 16: a report is repeated). The second
+/// frame is the body, where the type has one. What a type does not use is zero.
 /// </summary>
 internal readonly record struct TransferHeader
 {
@@ -22,6 +22,7 @@ internal readonly record struct TransferHeader
     private const uint NewerFlag = 2;
     private const uint GrowingFlag = 4;
     private const uint DemandFlag = 8;
+    private const uint RepeatFlag = 16;
 
     /// <summary>What the message is.</summary>
     public required TransferMessageType Type { get; init; }
@@ -114,6 +115,9 @@ internal readonly record struct TransferHeader
     /// </summary>
     internal bool IsDemanded { get; init; }
 
+    /// <summary>Whether it repeats the last report without its gaps, which 0.11.0 cannot read. Report.</summary>
+    public bool IsRepeat { get; init; }
+
     /// <summary>Writes the header.</summary>
     /// <param name="into">At least <see cref="SizeBytes"/> bytes.</param>
     public void Encode(Span<byte> into)
@@ -131,7 +135,7 @@ internal readonly record struct TransferHeader
         BinaryPrimitives.WriteInt64LittleEndian(into[72..], Length);
         BinaryPrimitives.WriteUInt32LittleEndian(into[80..], Credit);
         uint flags = (IsChainKnown ? ChainFlag : 0) | (IsNewerWanted ? NewerFlag : 0)
-            | (IsGrowingTaken ? GrowingFlag : 0) | (IsDemanded ? DemandFlag : 0);
+            | (IsGrowingTaken ? GrowingFlag : 0) | (IsDemanded ? DemandFlag : 0) | (IsRepeat ? RepeatFlag : 0);
         BinaryPrimitives.WriteUInt32LittleEndian(into[84..], flags);
     }
 
@@ -166,6 +170,7 @@ internal readonly record struct TransferHeader
             IsNewerWanted = (bytes[84] & NewerFlag) != 0,
             IsGrowingTaken = (bytes[84] & GrowingFlag) != 0,
             IsDemanded = (bytes[84] & DemandFlag) != 0,
+            IsRepeat = (bytes[84] & RepeatFlag) != 0,
         };
         return Enum.IsDefined(header.Type);
     }
@@ -187,7 +192,8 @@ internal enum TransferMessageType : byte
     Describe = 4,
 
     /// <summary>
-    /// An observer says how far its record is durable; the body is its id, in ASCII. Not answered.
+    /// An observer says how far its record is durable; the body is its id, in ASCII. If it has gaps, a zero byte and
+    /// each <see cref="Replica.ReportedGap"/> follow. Not answered.
     /// </summary>
     Report = 5,
 

@@ -1,6 +1,7 @@
 using System.Text;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
 using Chorus.Raft;
 
 namespace Chorus.Common.Transfer;
@@ -46,18 +47,19 @@ internal static class TransferRequests
         TrySendReport(transport, address, clusterId, id, incarnation, durable, default, commandVersion: 0);
 
     /// <summary>
-    /// The same with <see cref="Replica.ObserverReport.ArchivedUntil"/>,
-    /// <see cref="Replica.ObserverReport.CommandVersion"/>, <see cref="Replica.ObserverReport.Findings"/> and
-    /// <see cref="Replica.ObserverReport.History"/>.
+    /// The same with <see cref="ObserverReport.ArchivedUntil"/>,
+    /// <see cref="ObserverReport.CommandVersion"/>, <see cref="ObserverReport.Findings"/>,
+    /// <see cref="ObserverReport.History"/> and <see cref="ObserverReport.Gaps"/>.
     /// </summary>
     internal static bool TrySendReport(
         ITransferClientTransport transport, string address, Guid clusterId, NodeId id, ulong incarnation,
         in RecordHeader durable, LogIndex archivedUntil, byte commandVersion, ulong findings = 0,
-        Replica.HistoryReport history = default)
+        HistoryReport history = default, IReadOnlyList<ReportedGap>? gaps = null)
     {
         Span<byte> frame = stackalloc byte[TransferHeader.SizeBytes];
         Span<byte> name = stackalloc byte[NodeId.LengthMax];
-        new TransferHeader
+        name = name[..Encoding.ASCII.GetBytes(id.Value, name)];
+        var header = new TransferHeader
         {
             Type = TransferMessageType.Report,
             ClusterId = clusterId,
@@ -70,7 +72,36 @@ internal static class TransferRequests
             Length = (long)findings,
             Limit = new LogIndex(((ulong)history.Lacking << 32) | history.Deleted),
             Credit = (uint)history.Traits,
-        }.Encode(frame);
-        return transport.TrySend(address, frame, name[..Encoding.ASCII.GetBytes(id.Value, name)]);
+        };
+        header.Encode(frame);
+        if (gaps is null or [])
+            return transport.TrySend(address, frame, name);
+        byte[] body = new byte[name.Length + 1 + (gaps.Count * ReportedGap.SizeBytes)];
+        name.CopyTo(body);
+        for (int at = 0; at < gaps.Count; at++)
+            gaps[at].Encode(body.AsSpan(name.Length + 1 + (at * ReportedGap.SizeBytes)));
+        bool isSent = transport.TrySend(address, frame, body);
+        (header with { IsRepeat = true }).Encode(frame);
+        transport.TrySend(address, frame, name);
+        return isSent;
+    }
+
+    /// <summary>Reads the body of a report; false if it is not valid. The gaps are null if it has none.</summary>
+    public static bool TryReadReport(ReadOnlySpan<byte> body, out string id, out ReportedGap[]? gaps)
+    {
+        const int GapBytes = ReportedGap.SizeBytes;
+        int end = body.IndexOf((byte)0);
+        ReadOnlySpan<byte> name = end < 0 ? body : body[..end];
+        ReadOnlySpan<byte> rest = end < 0 ? [] : body[(end + 1)..];
+        id = name.Length <= NodeId.LengthMax ? Encoding.ASCII.GetString(name) : "";
+        gaps = null;
+        if (!NodeId.IsValid(id) || rest.Length % GapBytes != 0 || rest.Length > CopyReport.GapsMax * GapBytes)
+            return false;
+        if (rest.IsEmpty)
+            return true;
+        gaps = new ReportedGap[rest.Length / GapBytes];
+        for (int at = 0; at < gaps.Length; at++)
+            gaps[at] = ReportedGap.Decode(rest[(at * GapBytes)..]);
+        return true;
     }
 }

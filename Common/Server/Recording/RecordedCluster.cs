@@ -467,7 +467,7 @@ internal sealed class RecordedCluster : IDisposable
                 FirstNeeded = _remote is { } remote ? () => remote.FirstNeeded : null,
                 IsCopyAhead = () => _remote is { IsAhead: true },
                 ShortageBytes = _remote is { } copy ? () => copy.ShortageBytes : null,
-                ArchivedUntil = () => _topics!.ArchivedUntil,
+                Copied = () => _topics!.Copied,
                 Findings = reporter.Current,
                 History = () => reporter.History,
                 Reports = _reports,

@@ -251,6 +251,21 @@ public sealed class TransferServerTests : TransferFixture
     }
 
     [Fact]
+    public void The_gaps_of_a_report_outlast_its_repeat_for_older_replicas()
+    {
+        _source.Append(30);
+        var member = new Chorus.Raft.Member(new NodeId("log0"), 7, MemberKind.Observer, "", "");
+        ReportedGap[] gaps = [new(1, 2, 3, 4), new(ulong.MaxValue, 0, 0, ulong.MaxValue)];
+
+        TransferRequests.TrySendReport(
+            _pair, Here, LogTestOptions.Cluster, member.Id, 7, _source.HeaderAt(20), new LogIndex(9), 10, gaps: gaps);
+        _source.Server.DoWork();
+
+        Assert.Equal(gaps, _source.Source.Reports!.Find(member)!.Value.Gaps);
+        Assert.Equal(0, _source.Server.GarbageTotal);
+    }
+
+    [Fact]
     public void Another_version_is_told_so_and_garbage_is_counted()
     {
         byte[] frame = new byte[TransferHeader.SizeBytes];

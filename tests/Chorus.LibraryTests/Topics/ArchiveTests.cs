@@ -772,6 +772,10 @@ public sealed class ArchiveTests : IMessageSink, IClock
         logger = Open("a", logger.Storage);
         logger.CatchUp();
 
+        // Another replica may still have the files, so the topic is remembered until the loss is accepted.
+        Assert.Equal((ulong)lost, logger.Worker.Losses.Count);
+        new ArchiveActions(logger.State, null).Run("job", new TopicFetch { Action = ArchiveAction.AcceptLoss });
+        logger.CatchUp();
         Assert.Equal(lost + missedTopics == 0 ? Numbers(0, 4) : ["NoTopic"], Read(logger));
         Assert.Empty(logger.Worker.Notices());
     }
@@ -824,6 +828,45 @@ public sealed class ArchiveTests : IMessageSink, IClock
 
         Assert.Equal(Numbers(0, 12), Read(second));
         Assert.Equal(0ul, second.Worker.Losses.Count);
+    }
+
+    [Fact]
+    public void The_replicas_are_told_of_a_gap_until_it_is_filled_or_accepted_also_after_a_restart()
+    {
+        Archive logger = Open("a");
+        Publish(12);
+        _state.Trim(_orders.Partitions[0], 9, default);
+        _replicaList = new ExtentList();
+        logger.CatchUp();
+        _replicaList = null;
+        _replica.Delete(KeyOf(0).FileName);
+        Assert.Equal([new ReportedGap(_orders.Files, 0, 0, 9)], logger.Worker.Copied.Gaps);
+
+        logger = Open("a", logger.Storage);
+        logger.CatchUp();
+        Assert.Equal([new ReportedGap(_orders.Files, 0, 0, 3)], logger.Worker.Copied.Gaps);
+
+        new ArchiveActions(logger.State, null).Run("orders", new TopicFetch { Action = ArchiveAction.AcceptLoss });
+        logger.CatchUp();
+        Assert.Empty(logger.Worker.Copied.Gaps);
+    }
+
+    [Theory]
+    [InlineData(CopyReport.GapsMax, true)]
+    [InlineData(CopyReport.GapsMax + 1, false)]
+    public void A_logger_whose_gaps_do_not_fit_into_a_report_reports_no_progress(uint partitions, bool reports)
+    {
+        TopicArchive archive = Open("a").State;
+        var topic = new TopicInfo { Name = "wide", Id = 5, Files = 5, Settings = new() { Partitions = partitions } };
+        topic.Partitions.Add(Enumerable.Repeat(new PartitionInfo { First = 3, End = 3 }, (int)partitions));
+        archive.Take(new TopicCatalog { LastId = 5, Topics = { topic } });
+        foreach (ArchivedPartition partition in archive.Partitions)
+            archive.SkipTo(partition, 3);
+        var losses = new ArchiveLosses(archive);
+
+        losses.Update();
+
+        Assert.Equal(reports, losses.Report(copiedIndex: 7) is not null);
     }
 
     [Fact]

@@ -36,6 +36,34 @@ public sealed class TrimmedFilesTests
     }
 
     [Theory]
+    [InlineData("the gap is filled", true)]
+    [InlineData("room is short", true)]
+    [InlineData("the logger restarts", false)]
+    [InlineData("nothing", false)]
+    public void A_file_in_the_gap_of_a_logger_stays_and_keeps_no_later_one(string change, bool isDeleted)
+    {
+        var logger = new Member(new NodeId("log"), 7, MemberKind.Observer, "log:1", "");
+        var reports = new ObserverReports();
+        var report = new ObserverReport(logger.Id, 7, new LogIndex(20), 0, 0) { ArchivedUntil = new LogIndex(21) };
+        reports.Set(report with { Gaps = [new(Files: 1, Partition: 0, First: 4, Until: 6)] });
+        var port = new TopicPort { Storage = new MemoryStorage(), Executor = new InlineDiskExecutor(), Fetch = null! };
+        var files = new TrimmedFiles(port, () => new Configuration([logger]), reports);
+        for (ulong first = 0; first < 9; first += 3)
+            files.Add(new Extent(new ExtentKey(1, 0, first)) { End = first + 3 }, new LogIndex(10), untilMicros: 0);
+        ulong? Take(long micros, long freeBytes = 1L << 40) =>
+            files.TakeDeletable(new LogIndex(20), micros, freeBytes, isShortOfSpace: false)?.First;
+        Assert.Equal([0, 6, null], new[] { Take(0), Take(0), Take(0) });
+        Assert.Equal(3ul, Assert.Single(files.Extents).Key.First);
+
+        if (change == "the gap is filled")
+            reports.Set(report);
+        else if (change == "the logger restarts")
+            reports.Set(report with { ArchivedUntil = new LogIndex(1) });
+
+        Assert.Equal(isDeleted ? 3ul : null, Take(2_000_000, change == "room is short" ? 0 : 1L << 40));
+    }
+
+    [Theory]
     [InlineData(0, 1L << 40, false, 64)]
     [InlineData(1 << 20, 1L << 40, false, 64 + 250)]
     [InlineData(256 << 10, 1L << 40, false, 20 + 62, 100)]

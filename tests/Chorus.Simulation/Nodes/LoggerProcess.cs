@@ -135,7 +135,7 @@ internal sealed class LoggerProcess : IMachineProcess
                 View = _view,
                 Following = _following,
                 LowestPinned = () => _server!.LowestPinned,
-                ArchivedUntil = Archive is null ? null : () => Archive.Loop.ArchivedUntil,
+                Copied = Archive is null ? null : () => Archive.Loop.Copied,
                 Reports = _reports,
                 Base = new RecordBasePorts(snapshots, Disk, _snapshots),
                 Clock = _machine.Clock,

@@ -324,14 +324,14 @@ internal sealed class TransferServer : IDisposable
     // What an observer of another cluster reports is ignored. False: it is no report.
     private bool TryTakeReport(in TransferHeader report, ReadOnlySpan<byte> body, long now)
     {
-        string id = body.Length <= NodeId.LengthMax ? Encoding.ASCII.GetString(body) : "";
-        if (!NodeId.IsValid(id))
+        if (!TransferRequests.TryReadReport(body, out string id, out ReportedGap[]? gaps))
             return false;
-        if (_source.View.Extent?.ClusterId == report.ClusterId)
+        if (_source.View.Extent?.ClusterId == report.ClusterId && !report.IsRepeat)
         {
             _source.Reports?.Set(new ObserverReport(new NodeId(id), report.Stream, report.First, report.Position, now)
             {
                 ArchivedUntil = report.Until,
+                Gaps = gaps,
                 CommandVersion = report.Count,
                 Findings = (ulong)report.Length,
                 History = new HistoryReport(

@@ -3,7 +3,6 @@ using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
-using Chorus.Raft;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Hosting;
@@ -77,8 +76,8 @@ internal sealed class ArchiveLoop(
     /// <summary>Names a silent Logger whose history it waits for; otherwise empty. Any thread.</summary>
     public string WaitNotice { get; private set; } = "";
 
-    /// <summary>See <see cref="ObserverReport.ArchivedUntil"/>. Any thread.</summary>
-    public LogIndex ArchivedUntil => new((_worker?.DurableIndex ?? 0) + 1);
+    /// <summary>What the replicas are told. Any thread.</summary>
+    public CopyReport Copied => _worker?.Copied ?? CopyReport.Nothing;
 
     /// <summary>Takes a new report of the recorder. Called by the recorder's thread.</summary>
     /// <param name="recorder">Records the log of the same cluster.</param>

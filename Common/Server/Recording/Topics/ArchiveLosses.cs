@@ -1,5 +1,7 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Chorus.Raft;
 
 namespace Chorus.Common.Hosting;
 
@@ -38,6 +40,8 @@ internal interface IStoredOffsets
 /// </summary>
 internal sealed class ArchiveLosses(TopicArchive archive)
 {
+    private bool _isCounted;
+
     /// <summary>The gaps of the partitions that lack more than was given up.</summary>
     public List<OffsetGap> Gaps { get; private set; } = [];
 
@@ -47,10 +51,31 @@ internal sealed class ArchiveLosses(TopicArchive archive)
     /// <summary>Names some of them; empty if there are none. Any thread.</summary>
     public string Notice { get; private set; } = "";
 
+    /// <summary>What the replicas may be told once the archive is flushed; null if the gaps are too many.</summary>
+    /// <param name="copiedIndex">See <see cref="TopicArchive.CopiedIndex"/>.</param>
+    public CopyReport? Report(ulong copiedIndex)
+    {
+        // Until a bucket is listed, all that is not here may be missing there too.
+        IEnumerable<OffsetGap> gaps =
+            _isCounted ? Gaps : archive.Partitions.SelectMany(one => one.GapsFrom(one.KeptFrom ?? one.First));
+        ReportedGap[] reported =
+            [.. gaps.Select(gap => new ReportedGap(gap.Place.Files, gap.Place.Partition, gap.Place.First, gap.Until))];
+        if (reported.Length > CopyReport.GapsMax)
+        {
+            reported =
+            [
+                .. reported.GroupBy(gap => (gap.Files, gap.Partition))
+                    .Select(same => same.First() with { Until = same.Last().Until }),
+            ];
+        }
+        return reported.Length > CopyReport.GapsMax ? null : new CopyReport(new LogIndex(copiedIndex), reported);
+    }
+
     /// <summary>Counts again, if it is known what the bucket has.</summary>
     public void Update()
     {
-        if (archive.WaitsForUpload && archive.Stored is not { IsListed: true })
+        _isCounted = !archive.WaitsForUpload || archive.Stored is { IsListed: true };
+        if (!_isCounted)
             return;
         List<OffsetGap> gaps = [];
         ulong count = 0;

@@ -122,8 +122,11 @@ internal sealed class ArchiveWorker
     /// <summary>The space to free by removing the oldest files; with a bucket, only those that it has.</summary>
     public Func<long> ShortageBytes { get; init; } = () => 0;
 
-    /// <summary>The <see cref="TopicArchive.CopiedIndex"/> before the last flush. Any thread.</summary>
-    public ulong DurableIndex { get; private set; }
+    /// <summary>What the archive had and lacked before the last flush. Any thread.</summary>
+    public CopyReport Copied { get; private set; } = CopyReport.Nothing;
+
+    /// <summary>The index of <see cref="Copied"/>.</summary>
+    public ulong DurableIndex => Copied.Index.Value;
 
     /// <summary>Fetches damaged files.</summary>
     public ArchiveRepair Repair { get; }
@@ -290,10 +293,10 @@ internal sealed class ArchiveWorker
         _archive.Refresh(onlyIfMissing: NowMicros < _rewriteAtMicros);
         if (NowMicros >= _rewriteAtMicros)
             _rewriteAtMicros = NowMicros + _parts.Pace.ScrubPauseMicros;
-        ulong copiedIndex = _archive.CopiedIndex;
+        CopyReport copied = Losses.Report(_archive.CopiedIndex) ?? Copied;
         foreach (bool step in _archive.FlushInSteps(savesIndex))
             yield return step;
-        DurableIndex = copiedIndex;
+        Copied = copied;
         _flushAtMicros = NowMicros + _parts.Pace.CheckMicros;
         if (savesIndex)
             _saveAtMicros = NowMicros + Math.Max(_parts.Pace.CheckMicros, MicrosPerIndexByte * _archive.IndexBytes);

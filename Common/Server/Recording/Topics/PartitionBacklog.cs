@@ -38,7 +38,8 @@ internal sealed class BacklogCopy(TopicArchive archive, ArchivedPartition partit
 
 /// <summary>The attempts for a partition that lags outside the stream, and the decision to give messages up.</summary>
 /// <remarks>
-/// Once the Logger has given messages up, it tells the replicas that they may delete them, so that step needs proof.
+/// Giving messages up loses none: the replicas are told of the gap and keep their files of it, and
+/// <see cref="ArchiveRefill"/> goes on asking. But readers may skip a gap, so the step needs good reason.
 /// A replica that has just restarted lists only what it has applied again, and omits the files that are on its disk for
 /// later records. Its list therefore counts only if it has applied all messages up to the trim, and until then it is as
 /// good as silent. Silent sources are waited for only for a time, because a member may be gone for good. That time must

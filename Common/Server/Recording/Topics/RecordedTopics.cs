@@ -7,7 +7,6 @@ using Chorus.Common.Protocol;
 using Chorus.Common.Recovery;
 using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
-using Chorus.Raft;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 
@@ -97,8 +96,8 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     /// <summary>Changes it for operators.</summary>
     public ArchiveActions Actions { get; }
 
-    /// <summary>See <see cref="ObserverReport.ArchivedUntil"/>.</summary>
-    public LogIndex ArchivedUntil => _loop.ArchivedUntil;
+    /// <summary>What the replicas are told.</summary>
+    public CopyReport Copied => _loop.Copied;
 
     /// <summary>How a sync has failed; null while none has. Nothing is written after that.</summary>
     public ChorusException? Failure => _failure;

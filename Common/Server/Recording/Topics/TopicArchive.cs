@@ -241,13 +241,15 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         }
     }
 
-    /// <summary>Stores the names of new topics, and forgets deleted ones that have no files.</summary>
+    /// <summary>Stores the names of new topics, and forgets deleted ones that neither have nor lack files.</summary>
     public void SaveTopics()
     {
         lock (Lock)
         {
+            static bool IsEmpty(ArchivedPartition partition) => partition is { Extents.Count: 0, Lag: 0 }
+                && partition.Missing <= partition.AcceptedLoss;
             foreach (ulong files in Partitions.Where(one => one.IsDeleted).GroupBy(one => one.Files)
-                .Where(same => same.All(one => one is { Extents.Count: 0, Lag: 0 })).Select(same => same.Key).ToArray())
+                .Where(same => same.All(IsEmpty)).Select(same => same.Key).ToArray())
                 Forget(files);
         }
         SaveNames();

@@ -8,7 +8,8 @@ namespace Chorus.Common.Store;
 
 /// <summary>
 /// The trimmed extents whose files a replica still has. Each stays for a short grace, and then until every Logger has
-/// copied it, but only while the disk has room to spare: a Logger never holds up a write.
+/// copied it, but only while the disk has room to spare: a Logger never holds up a write. A file that a Logger has gone
+/// on without is set aside, so that it does not keep the later ones.
 /// </summary>
 /// <param name="port">The folder and its limits.</param>
 /// <param name="members">The present members.</param>
@@ -29,9 +30,17 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
     private const long BurstMicros = 20_000;
     private const int DeletedBytesMin = 64 << 10;
 
+    private const long ReviewMicros = 1_000_000;
+
+    // Files that lie in a Logger's gap. They are older than all of _files, durably trimmed, and past their grace.
+    private readonly LinkedList<(Extent Extent, LogIndex Index)> _lacked = [];
     private readonly Queue<(Extent Extent, LogIndex Index, long UntilMicros)> _files = new();
     private readonly Dictionary<ExtentKey, Extent> _byKey = [];
     private long _bytes;
+
+    // The next of _lacked to compare with the reports; null between two such passes.
+    private LinkedListNode<(Extent Extent, LogIndex Index)>? _unreviewed;
+    private long _reviewAtMicros = long.MinValue;
     private double _pauseUntilMicros = double.NegativeInfinity;
 
     // What may be deleted without a pause. Files are deleted between writes, so it must cover the largest write.
@@ -41,10 +50,11 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
     private LogIndex _recovered;
 
     /// <summary>In the order of their removal.</summary>
-    public IEnumerable<Extent> Extents => _files.Select(file => file.Extent);
+    public IEnumerable<Extent> Extents =>
+        _lacked.Select(file => file.Extent).Concat(_files.Select(file => file.Extent));
 
     /// <summary>How many there are.</summary>
-    public int Count => _files.Count;
+    public int Count => _lacked.Count + _files.Count;
 
     /// <summary>Their length.</summary>
     public long Bytes => _bytes;
@@ -145,18 +155,61 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
     /// <param name="isShortOfSpace">Whether publishes wait for space.</param>
     public ExtentKey? TakeDeletable(LogIndex durable, long nowMicros, long freeBytes, bool isShortOfSpace)
     {
-        (Extent extent, LogIndex index, long untilMicros) = _files.Peek();
         IsPacing = false;
+        bool hasRoom = Count <= CountMax && SpareOf(freeBytes) > 0;
+        bool mayKeep = hasRoom && !isShortOfSpace;
+        if (mayKeep)
+            SetAsideLacked(durable, nowMicros);
+        if ((mayKeep ? FindReleased(nowMicros) : _lacked.First) is { } released)
+        {
+            IsPacing = mayKeep && !TryPace(released.Value.Extent, nowMicros);
+            if (IsPacing)
+                return null;
+            _unreviewed = released.Next;
+            _lacked.Remove(released);
+            return Forget(released.Value.Extent, released.Value.Index);
+        }
+        if (_files.Count == 0)
+            return null;
+        (Extent extent, LogIndex index, long untilMicros) = _files.Peek();
         // Until the trim is durable, a restart can bring back a state that needs the file.
         if (index > durable)
             return null;
-        bool hasRoom = Count <= CountMax && SpareOf(freeBytes) > 0;
-        if (!isShortOfSpace && (nowMicros < untilMicros || (hasRoom && IsAwaited(index))))
+        // The report may have changed since the files were set aside.
+        if (!isShortOfSpace && (nowMicros < untilMicros || (hasRoom && (IsAwaited(index) || IsLacked(extent)))))
             return null;
-        IsPacing = hasRoom && !isShortOfSpace && !TryPace(extent, nowMicros);
+        IsPacing = mayKeep && !TryPace(extent, nowMicros);
         if (IsPacing)
             return null;
         _files.Dequeue();
+        return Forget(extent, index);
+    }
+
+    private void SetAsideLacked(LogIndex durable, long nowMicros)
+    {
+        while (_files.TryPeek(out var file) && file.Index <= durable && nowMicros >= file.UntilMicros
+            && !IsAwaited(file.Index) && IsLacked(file.Extent))
+        {
+            _files.Dequeue();
+            _lacked.AddLast((file.Extent, file.Index));
+        }
+    }
+
+    // A Logger that has restarted reports neither an index nor gaps at first, so its index is checked again.
+    private LinkedListNode<(Extent Extent, LogIndex Index)>? FindReleased(long nowMicros)
+    {
+        if (_unreviewed is null && nowMicros >= _reviewAtMicros)
+        {
+            _unreviewed = _lacked.First;
+            _reviewAtMicros = nowMicros + ReviewMicros;
+        }
+        while (_unreviewed is { Value: var file } && (IsLacked(file.Extent) || IsAwaited(file.Index)))
+            _unreviewed = _unreviewed.Next;
+        return _unreviewed;
+    }
+
+    private ExtentKey Forget(Extent extent, LogIndex index)
+    {
         _byKey.Remove(extent.Key);
         _bytes -= extent.Bytes;
         if (IsAwaited(index))
@@ -179,6 +232,18 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
     }
 
     private double MicrosToDelete(int bytes) => 1e6 * bytes / port.DeletedBytesPerSecond;
+
+    private bool IsLacked(Extent extent)
+    {
+        var range = new ReportedGap(extent.Key.Files, extent.Key.Partition, extent.Key.First, extent.End);
+        foreach (Member member in members().Members)
+        {
+            if (member.Kind == MemberKind.Observer && reports?.Find(member)?.Gaps is { } gaps
+                && Array.Exists(gaps, range.Overlaps))
+                return true;
+        }
+        return false;
+    }
 
     private bool IsAwaited(LogIndex trim)
     {
