@@ -19,7 +19,8 @@ internal sealed class RecorderMembership
     public RecorderMembership(RecorderOptions options, IReadOnlyList<ConfigurationEntry> recovered, long nowMicros)
     {
         _options = options;
-        Cycle = new UpstreamCycle(options.Id.Value, options.Upstream);
+        Upstream = options.Upstream;
+        Cycle = new UpstreamCycle(options.Id.Value, Upstream);
         _namedMicros = nowMicros;
         if (recovered.Count > 0)
             Latest = recovered[^1].Configuration;
@@ -29,24 +30,27 @@ internal sealed class RecorderMembership
             : recovered.Any(entry => IsNamed(entry.Configuration));
         if (recovered.Count == 0)
             Latest = new Configuration(options.KnownMembers.DistinctBy(member => member.Id));
-        ReportAddresses = Addresses();
+        TakeMembers();
     }
 
     /// <summary>The newest configuration that is known.</summary>
     public Configuration Latest { get; private set; } = Configuration.Empty;
 
+    /// <summary>The name that the upstream has in this cluster; empty if there is none.</summary>
+    public string Upstream { get; private set; }
+
     /// <summary>Knows whether the named upstream copies from this Logger.</summary>
-    public UpstreamCycle Cycle { get; }
+    public UpstreamCycle Cycle { get; private set; }
 
     /// <summary>Transfer addresses of all replicas, each of which may come to lead, and of the upstream.</summary>
-    public IReadOnlyList<string> ReportAddresses { get; private set; }
+    public IReadOnlyList<string> ReportAddresses { get; private set; } = [];
 
     /// <summary>
     /// Whom to follow. History names members that are long gone, so until the record has caught up those count too that
     /// the cluster has named itself.
     /// </summary>
     public IReadOnlyList<FollowSource> Sources =>
-        FollowSources.Of(Members, _options.Id, Cycle.IsBrokenHere ? "" : _options.Upstream);
+        FollowSources.Of(Members, _options.Id, Cycle.IsBrokenHere ? "" : Upstream);
 
     /// <summary>Names of the members among which it chooses.</summary>
     public IEnumerable<string> Names => Members.Select(member => member.Id.Value).Distinct();
@@ -58,7 +62,7 @@ internal sealed class RecorderMembership
     public void Announce(IReadOnlyList<Member> members)
     {
         _announced = [.. members.Where(member => !IsRecorded(member))];
-        ReportAddresses = Addresses();
+        TakeMembers();
     }
 
     /// <summary>Takes a configuration that was recorded.</summary>
@@ -86,14 +90,34 @@ internal sealed class RecorderMembership
         if (_hasCaughtUp || !isLive || !IsNamed(Latest))
             return false;
         _hasCaughtUp = true;
-        ReportAddresses = Addresses();
+        TakeMembers();
         return true;
+    }
+
+    private void TakeMembers()
+    {
+        string upstream = _options.IsShard ? FindUpstreamInShard() : _options.Upstream;
+        if (upstream != Upstream)
+            Cycle = new UpstreamCycle(_options.Id.Value, upstream);
+        Upstream = upstream;
+        ReportAddresses = Addresses();
+    }
+
+    // Each Logger numbers the shards in the order in which it has found them, so the number need not be this one's.
+    // An upstream that is a replica of another shard has no counterpart here.
+    private string FindUpstreamInShard()
+    {
+        string prefix = $"{_options.Upstream}-";
+        bool IsMeant(string name) => name == _options.Upstream
+            || (name.StartsWith(prefix, StringComparison.Ordinal) && name[prefix.Length..].All(char.IsAsciiDigit));
+        return Members.Where(member => member.Kind == MemberKind.Observer && member.Id != _options.Id)
+            .Select(member => member.Id.Value).FirstOrDefault(IsMeant) ?? "";
     }
 
     private string[] Addresses() =>
     [
         .. Members
-            .Where(member => member.Kind != MemberKind.Observer || member.Id.Value == _options.Upstream)
+            .Where(member => member.Kind != MemberKind.Observer || member.Id.Value == Upstream)
             .Select(MemberAddresses.TransferOf).Where(address => address.Length > 0).Distinct(),
     ];
 

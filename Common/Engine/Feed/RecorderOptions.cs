@@ -37,6 +37,9 @@ internal sealed record RecorderOptions
     /// <summary>Name of the member to follow rather than any other while it can be followed; empty: none.</summary>
     public string Upstream { get; init; } = "";
 
+    /// <summary>Whether the cluster is a shard, in which the upstream may have a number after its name.</summary>
+    public bool IsShard { get; init; }
+
     /// <summary>
     /// Least time between two writes to the disk: records that come meanwhile share the next one. Default 1 ms.
     /// </summary>

@@ -154,19 +154,19 @@ internal sealed class RecorderStatus(
     // Not an error: the upstream may be a logger that joins later.
     private string Notice(RecorderMembership membership)
     {
-        string notice = options.Upstream.Length == 0 || membership.Names.Contains(options.Upstream)
+        string notice = membership.Upstream.Length == 0 || membership.Names.Contains(membership.Upstream)
             ? ""
-            : $"-upstream {options.Upstream} is not a member of the cluster, so another source is followed. "
+            : $"-upstream {membership.Upstream} is not a member of the cluster, so another source is followed. "
                 + $"The members are {string.Join(", ", membership.Names)}";
         if (membership.Cycle.IsBrokenHere)
         {
             string cycle = string.Join(", ", membership.Cycle.Upstreams);
-            notice = $"-upstream {options.Upstream} is ignored, because {cycle} name each other as their upstream. "
+            notice = $"-upstream {membership.Upstream} is ignored, because {cycle} name each other as their upstream. "
                 + "Drop that flag at one of them";
         }
         if (follower.Followed is { Role: not FeedRole.Logger } && follower.Heard.Any(source => source.IsDetoured))
         {
-            notice = $"-upstream {options.Upstream} is not followed, because it, or a Logger before it, follows a "
+            notice = $"-upstream {membership.Upstream} is not followed, because it, or a Logger before it, follows a "
                 + "Logger that is not its -upstream. Check their status, or name that source as the -upstream";
         }
         if (notice.Length > 0 && _notice.Length == 0)

@@ -27,6 +27,9 @@ internal sealed record LoggerCluster
     /// <summary>Name of the member to follow rather than any other while it can be followed; empty: none.</summary>
     public string Upstream { get; init; } = "";
 
+    /// <summary>Whether it is a further group of a sharded store, which the Logger has found by itself.</summary>
+    internal bool IsShard { get; init; }
+
     /// <summary>The keys of this cluster; null: <see cref="LoggerHostOptions.Keys"/>.</summary>
     internal Keyring? Keys { get; init; }
 

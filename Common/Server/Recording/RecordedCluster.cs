@@ -447,6 +447,7 @@ internal sealed class RecordedCluster : IDisposable
                 FlushPauseMicros = _host.FlushPauseMicros ?? RecorderOptions.DefaultFlushPauseMicros,
                 AdaptsFlushPause = _host.FlushPauseMicros is null,
                 Upstream = _options.Upstream,
+                IsShard = _options.IsShard,
                 Follow = new LogFollowerOptions
                 {
                     ClusterId = _directory.ClusterId,

@@ -176,7 +176,7 @@ internal sealed class RecordedGroups(
             Id = IdOf(group),
             Folder = FolderOf(group),
             JoinEndpoint = join,
-            Upstream = "",
+            IsShard = true,
             PeerEndpoint = Shifted(first.PeerEndpoint, group.Number - 1),
             TransferEndpoint = Shifted(first.TransferEndpoint, group.Number - 1),
             FeedEndpoint = Shifted(first.FeedEndpoint, group.Number - 1),
