@@ -108,6 +108,19 @@ public sealed class ObserverMembershipTests : IDisposable
     }
 
     [Fact]
+    public async Task The_lag_of_a_dead_observer_grows_while_nothing_is_written()
+    {
+        JoinReply reply = Join("log0", 7);
+        await _cluster.SetAsync(0, 1);
+        using var transfer = new ZmqTransferClient(_context);
+
+        Report(transfer, new Guid(reply.ClusterId.Span), 7, Status().CommitIndex - 1);
+
+        ulong before = Members()[1].LagMs;
+        Waiting.Poll(() => Members()[1].LagMs > before + 200, "the lag grows");
+    }
+
+    [Fact]
     public async Task A_replica_counts_what_it_publishes()
     {
         using var inlet = new ZmqFeedInlet(_context);

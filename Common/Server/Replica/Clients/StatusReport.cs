@@ -27,6 +27,10 @@ internal sealed class StatusReport(
     private readonly long _startMicros = replica.Clock.MonotonicMicros;
     private readonly IStateSize? _size = replica.Machine.Find<IStateSize>();
 
+    // The first entry that each lagging member lacks, and its time, which the log knows only while it is in memory.
+    // An entry goes when its member has caught up or has left.
+    private readonly Dictionary<NodeId, (LogIndex Index, long TimeMicros)> _lacked = [];
+
     /// <summary>The status as of now, serialized.</summary>
     public byte[] Make() => Describe(out _).ToByteArray();
 
@@ -90,6 +94,8 @@ internal sealed class StatusReport(
         }
         foreach (Member member in _node.Configuration.All)
             status.Members.Add(Describe(member, _node.Peers));
+        foreach (NodeId gone in _lacked.Keys.Where(id => _node.Configuration.Find(id) is null))
+            _lacked.Remove(gone);
         foreach (KeyValuePair<string, long> counter in counters.All().Concat(replica.Ports.Counters?.Invoke() ?? []))
             status.Counters.Add(counter.Key, (ulong)counter.Value);
         foreach ((Code code, long count) in counters.Refusals)
@@ -149,7 +155,7 @@ internal sealed class StatusReport(
             && _node.Configuration.Find(_options.Id) is { Kind: MemberKind.Voter })
             status.SilentMs = hearing.SilentMs(member.Id);
         if (_node.Role == Role.Leader)
-            AddLag(status, member.Kind == MemberKind.Observer ? _node.Commit : _node.LastIndex);
+            AddLag(status, member);
         return status;
     }
 
@@ -183,16 +189,34 @@ internal sealed class StatusReport(
 
     /// <summary>How far a member is behind the end that it can have: an observer hears only what is
     /// committed.</summary>
-    private void AddLag(MemberStatus status, LogIndex end)
+    private void AddLag(MemberStatus status, Member member)
     {
+        LogIndex end = member.Kind == MemberKind.Observer ? _node.Commit : _node.LastIndex;
         var match = new LogIndex(Math.Min(status.MatchIndex, end.Value));
         if (match == end)
+        {
+            _lacked.Remove(member.Id);
             return;
+        }
         status.LagEntries = end.Value - match.Value;
         status.LagBytes = (ulong)_log.BytesBetween(match.Next, end.Next);
-        // The first entry of a cluster bears no time: of a member that lacks it, or was not heard yet, none is told.
-        long since = _log.TimeAt(match.Next);
-        status.LagMs = since == 0 ? 0 : (ulong)Math.Max(1, (_log.TimeAt(end) - since) / 1_000);
+        long sinceMicros = TimeOfFirstLacked(member, match);
+        status.LagMs = sinceMicros == 0 ? 0 : (ulong)Math.Max(1, (replica.Time.NowMicros - sinceMicros) / 1_000);
+    }
+
+    // 0 if that is unknown.
+    private long TimeOfFirstLacked(Member member, LogIndex match)
+    {
+        // It is not known what a member lacks that this leader has not heard from.
+        if (match == LogIndex.Zero)
+            return 0;
+        if (!_lacked.TryGetValue(member.Id, out var lacked) || lacked.Index != match.Next)
+        {
+            // Of an older entry the log knows only when its segment began, and an observer's own last one may be later.
+            long reportedMicros = replica.Ports.Reports?.Find(member)?.DurableTimeMicros ?? 0;
+            _lacked[member.Id] = lacked = (match.Next, Math.Max(_log.TimeAt(match.Next), reportedMicros));
+        }
+        return lacked.TimeMicros;
     }
 
     // NotLeader as not_leader.
