@@ -54,7 +54,7 @@ internal sealed class LineFormat(TopicMessage common, bool isHex, bool isJson, s
             if (common.HasKey && !read.Message.HasKey)
             {
                 read.Message.Key = common.Key;
-                return new PostedMessage(read.Message, read.Partition);
+                return read with { Origin = null };
             }
             return read;
         }

@@ -9,11 +9,11 @@ namespace Chorus.Client.Topics;
 
 /// <summary>Publishes the lines of standard input, pipelined. The number of a line is its sequence.</summary>
 /// <param name="topics">The cluster and the terminal.</param>
-/// <param name="topic">The topic.</param>
+/// <param name="topic">The topic; null if each line names its own.</param>
 /// <param name="format">Makes a message of a line.</param>
 /// <param name="options">Names the producer.</param>
 internal sealed class LinePublisher(
-    TopicOperations topics, TopicClient topic, LineFormat format, PublishOptions options)
+    TopicOperations topics, TopicClient? topic, LineFormat format, PublishOptions options)
 {
     // Memory of the unacknowledged lines; at this limit no more are read.
     private const int WindowBytes = 16 << 20;
@@ -23,12 +23,12 @@ internal sealed class LinePublisher(
     private const int FramingBytes = 4;
 
     private readonly Queue<(Task<PublishResult> Result, int Bytes, long Line)> _pending = new();
+    private readonly Dictionary<string, (TopicClient Topic, int Partitions)> _opened = [];
     private long _pendingBytes;
     private long _acknowledged;
     private long _duplicates;
     private long _lines;
     private long _blankLines;
-    private int? _partitions;
 
     public async Task<int> RunAsync()
     {
@@ -52,7 +52,7 @@ internal sealed class LinePublisher(
         topics.Answer.Tell(
             $"published {Units.Count(added)} {(added == 1 ? "message" : "messages")}"
                 + (_duplicates > 0 ? $", and skipped {Units.Count(_duplicates)} that this producer had published" : ""),
-            () => new JsonObject { ["topic"] = topic.Name, ["published"] = added, ["duplicates"] = _duplicates });
+            () => new JsonObject { ["topic"] = topic?.Name, ["published"] = added, ["duplicates"] = _duplicates });
         return ExitCodes.Ok;
     }
 
@@ -105,11 +105,16 @@ internal sealed class LinePublisher(
         int bytes = read.Message.CalculateSize() + FramingBytes;
         if (bytes > TopicLimits.BatchBytesMax)
             throw TooLarge(number);
-        _partitions ??= await OpenAsync().ConfigureAwait(false);
-        int? partition = options.Partition ?? read.Partition ?? (read.Origin % _partitions);
-        _pending.Enqueue((
-            topic.Publisher.PublishAsync(read.Message, options with { Sequence = number, Partition = partition }),
-            bytes, number));
+        string name = TopicOf(read, number);
+        if (!_opened.TryGetValue(name, out (TopicClient Topic, int Partitions) target))
+        {
+            target.Topic = topic ?? topics.Topic(name);
+            target.Partitions = await OpenAsync(target.Topic).ConfigureAwait(false);
+            _opened[name] = target;
+        }
+        int? partition = options.Partition ?? read.Partition ?? (read.Origin % target.Partitions);
+        PublishOptions own = options with { Sequence = number, Partition = partition };
+        _pending.Enqueue((target.Topic.Publisher.PublishAsync(read.Message, own), bytes, number));
         _pendingBytes += bytes + BytesPerLine;
     }
 
@@ -117,13 +122,27 @@ internal sealed class LinePublisher(
         "too_large", $"line {number} exceeds the limit of {TopicLimits.BatchBytesMax} bytes for a message",
         "Shorten it");
 
-    // The number of partitions.
-    private async Task<int> OpenAsync()
+    private string TopicOf(PostedMessage read, long number)
     {
-        if (await topic.Requests.FindAsync(topic.Name, false, topics.Stop).ConfigureAwait(false) is { } found)
+        if (topic is null)
+        {
+            return read.OriginTopic ?? throw ChorusException.Usage(
+                $"line {number} does not say from which topic it was read", "Name the topic: publish TOPIC -json");
+        }
+        if (!read.IsSalvaged || read.OriginTopic == topic.Name)
+            return topic.Name;
+        throw ChorusException.Usage(
+            $"line {number} was salvaged from another topic than {topic.Name}",
+            "Leave the topic out, so that each message returns to its own, or give salvage one topic");
+    }
+
+    // The number of partitions.
+    private async Task<int> OpenAsync(TopicClient target)
+    {
+        if (await target.Requests.FindAsync(target.Name, false, topics.Stop).ConfigureAwait(false) is { } found)
             return found.Partitions.Count;
-        TopicResult created = await topic.Requests.OpenAsync(topic.Name).ConfigureAwait(false);
-        topics.Warn(TopicOperations.CreatedNote(topic.Name));
+        TopicResult created = await target.Requests.OpenAsync(target.Name).ConfigureAwait(false);
+        topics.Warn(TopicOperations.CreatedNote(target.Name));
         return (int)created.Partitions;
     }
 

@@ -20,6 +20,9 @@ internal sealed class MessageLines(bool namesTopics, bool isHex)
 
     private (long Micros, string Text) _time = (-1, "");
 
+    /// <summary>Whether each line says that it must return to the topic that it names.</summary>
+    public bool AreSalvaged { get; init; }
+
     /// <summary>Appends a line for each message.</summary>
     public void Add(IBufferWriter<byte> lines, string topic, IEnumerable<StoredMessage> page)
     {
@@ -35,6 +38,8 @@ internal sealed class MessageLines(bool namesTopics, bool isHex)
             json.WriteStartObject();
             if (namesTopics)
                 json.WriteString("topic"u8, topic);
+            if (AreSalvaged)
+                json.WriteBoolean("salvaged"u8, true);
             json.WriteNumber("partition"u8, stored.Partition);
             json.WriteNumber("offset"u8, stored.Offset);
             json.WriteString("time"u8, _time.Text);

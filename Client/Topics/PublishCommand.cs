@@ -10,7 +10,8 @@ namespace Chorus.Client.Topics;
 /// <summary><c>publish</c>.</summary>
 internal sealed class PublishCommand(CommandContext context)
 {
-    private readonly Argument<string> _topic = TopicCommandParts.TopicArgument();
+    private readonly Argument<string?> _topic = CommandParts.Optional(
+        "TOPIC", "name of the topic; may be left out with -json if each line names its own");
 
     private readonly Argument<string?> _value = CommandParts.Optional(
         "VALUE", "text, or hexadecimal with -hex (default: each line of standard input)");
@@ -126,7 +127,9 @@ internal sealed class PublishCommand(CommandContext context)
         bool isTombstone = parsed.GetValue(_tombstone);
         if (isTombstone && (parsed.GetValue(_key) is null || (text ?? file) is not null || isJson))
             throw ChorusException.Usage("-tombstone needs -key, and takes no value", "Write -key KEY -tombstone");
-        TopicClient topic = topics.Topic(parsed.GetRequiredValue(_topic));
+        TopicClient? topic = parsed.GetValue(_topic) is { } named ? topics.Topic(named) : null;
+        if (topic is null && !isJson)
+            throw ChorusException.Usage("the topic is missing", "Write Client publish TOPIC VALUE");
         TopicMessage message = TopicWords.Message(topics.Text, parsed.GetValue(_key), parsed.GetValue(_headers) ?? []);
         (int? partition, string? producer) = (parsed.GetValue(_partition), parsed.GetValue(_producer));
         var timer = new TimerFields(name => parsed.GetValue(_timerFlags[name]), "-");
@@ -147,7 +150,7 @@ internal sealed class PublishCommand(CommandContext context)
         byte[]? value = text is null ? null : topics.Text.Read(text, "value");
         if (file is not null)
             value = await ReadFileAsync(topics, file).ConfigureAwait(false);
-        TopicStep step = TopicWords.Publish(topic.Name, message, value, partition);
+        TopicStep step = TopicWords.Publish(topic!.Name, message, value, partition);
         if (producer is not null)
         {
             (step.Producer, step.Lasting) = (producer, true);

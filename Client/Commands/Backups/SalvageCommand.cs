@@ -16,10 +16,10 @@ namespace Chorus.Client.Commands;
 /// <summary><c>salvage</c>: prints the messages of a Logger's folder that are newer than a restored state.</summary>
 internal sealed class SalvageCommand(Terminal terminal, FolderArchive archive, bool namesTopics)
 {
-    private readonly MessageLines _json = new(namesTopics, isHex: false);
+    private readonly MessageLines _json = new(namesTopics, isHex: false) { AreSalvaged = namesTopics };
     private readonly ArrayBufferWriter<byte> _lines = new();
     private readonly OutputPipe? _pipe = terminal.OpenPipe();
-    private readonly List<ExtentKey> _damaged = [];
+    private readonly HashSet<ExtentKey> _damaged = [];
     private byte[] _buffer = [];
 
     public static Command Create(CommandContext context)
@@ -42,6 +42,7 @@ internal sealed class SalvageCommand(Terminal terminal, FolderArchive archive, b
             .WithFlags([to])
             .WithExamples(
                 new("Client salvage data/log0", "all that a restore leaves out"),
+                new("Client salvage data/log0 | Client publish -json", "publish each again, in its own topic"),
                 new("Client salvage data/log0 orders | Client publish orders -json", "publish one topic's again"))
             .Does((parsed, stop) =>
             {
@@ -73,32 +74,43 @@ internal sealed class SalvageCommand(Terminal terminal, FolderArchive archive, b
         new SalvageCommand(terminal, archive, namesTopics: topic is null).Print(partitions, restored, stop);
     }
 
+    // When a topic grows, a key moves to another partition. Only the order of time keeps its messages in order then.
     private void Print(ArchivedPartition[] partitions, RestoredOffsets restored, CancellationToken stop)
     {
-        foreach (ArchivedPartition partition in partitions)
+        foreach (IGrouping<ulong, ArchivedPartition> topic in partitions.GroupBy(partition => partition.Files))
         {
-            ulong from = restored.EndOf(partition.Files, partition.Number);
-            foreach (ArchivedExtent extent in partition.Extents
-                .Where(one => one.Key.First >= from || one.Content.End > from))
+            List<BatchPlace> places = [];
+            foreach (ArchivedPartition partition in topic)
+            {
+                ulong from = restored.EndOf(partition.Files, partition.Number);
+                foreach (ArchivedExtent extent in partition.Extents
+                    .Where(one => one.Key.First >= from || one.Content.End > from))
+                {
+                    stop.ThrowIfCancellationRequested();
+                    FindBatches(extent, from, places);
+                }
+            }
+            foreach (BatchPlace place in places.OrderBy(place => place.TimeMicros))
             {
                 stop.ThrowIfCancellationRequested();
-                if (!TryPrint(extent, from))
+                if (!TryPrint(place, restored.EndOf(place.Key.Files, place.Key.Partition)))
                     return;
             }
         }
-        if (_damaged is not [var first, ..])
+        if (_damaged.Count == 0)
             return;
         throw new ChorusException(
             ExitCodes.Corruption, MissingMessages.Code,
             $"{Plural.Are(_damaged.Count, "message file")} damaged or missing, such as "
-                + $"{Path.Combine(archive.Files.Location, first.FileName)}; all intact messages were printed",
+                + $"{Path.Combine(archive.Files.Location, _damaged.First().FileName)}; "
+                + "all intact messages were printed",
             "Copy those files from another Logger, and run this again");
     }
 
-    // Returns false if the reader has closed the output.
-    private bool TryPrint(ArchivedExtent extent, ulong from)
+    private void FindBatches(ArchivedExtent extent, ulong from, List<BatchPlace> places)
     {
         ReadOnlyMemory<byte> rest = archive.Read(extent, ref _buffer);
+        int fileBytes = rest.Length;
         ulong next = extent.Key.First;
         bool isDamaged = archive.IsDamaged(extent);
         while (!rest.IsEmpty)
@@ -114,19 +126,28 @@ internal sealed class SalvageCommand(Terminal terminal, FolderArchive archive, b
                 next = new BatchFrame(rest.Span[..BatchFrame.HeaderBytes]).First;
                 continue;
             }
-            if (batch.End > from && !TryPrint(extent.Key, rest[..batch.Length], from))
-                return false;
+            if (batch.End > from)
+                places.Add(new BatchPlace(extent.Key, fileBytes - rest.Length, batch.Length, next, batch.TimeMicros));
             next = batch.End;
             rest = rest[batch.Length..];
         }
         if (isDamaged || next < extent.Content.End)
             _damaged.Add(extent.Key);
-        return true;
     }
 
-    private bool TryPrint(ExtentKey key, ReadOnlyMemory<byte> frame, ulong from)
+    // Returns false if the reader has closed the output.
+    private bool TryPrint(BatchPlace place, ulong from)
     {
+        ExtentKey key = place.Key;
+        int length = ExtentReader.Read(archive.Files, key, place.Position, _buffer.AsSpan(0, place.Bytes));
+        ReadOnlyMemory<byte> frame = _buffer.AsMemory(0, length);
         var batch = new BatchFrame(frame.Span);
+        // The limit of a running Logger may have removed the file since.
+        if (!batch.IsValid(key, place.First))
+        {
+            _damaged.Add(key);
+            return true;
+        }
         long first = (long)batch.First;
         long timeMicros = batch.TimeMicros;
         bool isCompacted = archive.TopicOf(key.Files)?.Settings.Compact ?? false;
@@ -144,4 +165,6 @@ internal sealed class SalvageCommand(Terminal terminal, FolderArchive archive, b
         terminal.OutBytes.Flush();
         return true;
     }
+
+    private readonly record struct BatchPlace(ExtentKey Key, int Position, int Bytes, ulong First, long TimeMicros);
 }

@@ -18,11 +18,17 @@ internal readonly record struct PostedMessage(TopicMessage Message, int? Partiti
     private static readonly string[] Fields =
     [
         "key", "key_base64", "key_hex", "value", "value_base64", "value_hex", "headers", "producer_time_ms",
-        "partition", "topic", "offset", "time", "repeated_headers", "header_list", "tombstone", "json",
+        "partition", "topic", "offset", "time", "repeated_headers", "header_list", "tombstone", "json", "salvaged",
     ];
 
     /// <summary>The partition from which a message without a key was read, if it is a copy.</summary>
-    public int? Origin { get; private init; }
+    public int? Origin { get; init; }
+
+    /// <summary>The topic from which it was read, if it is a copy that names one.</summary>
+    public string? OriginTopic { get; private init; }
+
+    /// <summary>Whether it belongs into <see cref="OriginTopic"/>, and into no other.</summary>
+    public bool IsSalvaged { get; private init; }
 
     /// <summary>Reads a message, also one that <c>Client subscribe</c> or the HTTP interface has printed.</summary>
     /// <param name="json">An object.</param>
@@ -56,7 +62,14 @@ internal readonly record struct PostedMessage(TopicMessage Message, int? Partiti
         int? partition = (int?)fields.Integer("partition", 0, TopicLimits.PartitionsMax - 1);
         // Beside an offset, topic and partition say where the message was read.
         if (fields["offset"] is not null)
-            return new(message, null) { Origin = message.HasKey ? null : partition };
+        {
+            return new(message, null)
+            {
+                Origin = message.HasKey ? null : partition,
+                OriginTopic = fields["topic"] is { ValueKind: JsonValueKind.String } topic ? topic.GetString() : null,
+                IsSalvaged = fields.Boolean("salvaged") == true,
+            };
+        }
         return fields["topic"] is null || namesTopic
             ? new(message, partition)
             : throw JsonFields.Invalid("a message cannot choose its topic");

@@ -299,6 +299,33 @@ public sealed class LoggerRestoreTests : IDisposable
     }
 
     [Fact]
+    public async Task Salvaged_messages_return_to_their_own_topics_in_the_order_of_time()
+    {
+        using var cluster = new RunningReplica("a", Folder("a"));
+        await using var store = Connect(cluster);
+        using var logger = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), cluster.Join));
+        int Run(string input, params string[] words) =>
+            _program.RunWithInput(input, [.. words, "-servers", cluster.ClientAddress]);
+        Assert.Equal(ExitCodes.Ok, Run("", "topic", "create", "orders", "-partitions", "2"));
+        string cut = $"{LastIndexOf("a")}";
+        Assert.Equal(ExitCodes.Ok, Run("", "publish", "orders", "placed", "-key", "k", "-partition", "1"));
+        Assert.Equal(ExitCodes.Ok, Run("", "publish", "orders", "paid", "-key", "k", "-partition", "0"));
+        await store.Topic("refunds").PublishAsync("refund");
+        AwaitCopy(logger, "a", "refunds", 1);
+        Waiting.Until(() => logger.View.DescribeTopic("orders")!.Partitions.All(one => one.End == 1), "it has all");
+        Assert.Equal(ExitCodes.Ok, _program.Run("salvage", "log0", "-to", cut));
+        string lines = _program.Out;
+        await store.Topic("orders").DeleteAsync();
+
+        Assert.Equal(ExitCodes.Usage, Run(lines, "publish", "other", "-json"));
+        Assert.Contains("was salvaged from another topic", _program.Error);
+        Assert.Equal(ExitCodes.Ok, Run(lines, "publish", "-json"));
+
+        Assert.Equal(["placed", "paid"], await ReadAsync(store, "orders", 2));
+        Assert.Equal(["refund", "refund"], await ReadAsync(store, "refunds", 2));
+    }
+
+    [Fact]
     public async Task Boot_from_a_loggers_folder_gives_the_history_to_the_first_logger_and_lets_the_nodes_serve_it()
     {
         await RecordFilesAsync(1);
