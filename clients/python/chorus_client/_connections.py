@@ -75,6 +75,7 @@ class Exchange:
         self._deadline = deadline
         self._generation = connections.generation
         self._is_complete = False
+        self._is_cut_short = False
         # To a socket, a timeout of zero means something else.
         self._connection = connections.take(min(max(0.001, deadline.left()), CONNECT_SECONDS_MAX))
         try:
@@ -100,7 +101,7 @@ class Exchange:
 
     def close(self) -> None:
         self._response.close()
-        if self._is_complete:
+        if self._is_complete and not self._is_cut_short:
             self._connections.keep(self._connection, self._generation)
         else:
             self._connection.close()
@@ -119,25 +120,41 @@ class Exchange:
         if request.body:
             headers["Content-Length"] = str(len(request.body))
         connection.request(request.method, self._connections.root + request.path, None, headers)
-        self._send_body(memoryview(request.body or b""))
-        reader = self._reader = LimitedReader(connection.sock, self._deadline, request)
+        early = self._send_body(memoryview(request.body or b""))
+        reader = self._reader = LimitedReader(connection.sock, self._deadline, request, early)
         connection.response_class = cast(Any, lambda *_, method: HTTPResponse(cast(Any, reader), method=method))
         return connection.getresponse()
 
-    def _send_body(self, rest: memoryview) -> None:
-        """It does not use sendall, which cannot go on after a timeout."""
+    def _send_body(self, rest: memoryview) -> bytes:
+        """Stops if the server responds early, as it does with a refusal, and returns the beginning of that response.
+
+        It does not use sendall, which cannot go on after a timeout.
+        """
         sock = self._connection.sock
-        while rest:
-            limit_wait(sock, self._deadline.wait_seconds())
-            with suppress(TimeoutError):
-                rest = rest[sock.send(rest[:PIECE_BYTES]) :]
+        early = b""
+        while rest and not early:
+            limit_wait(sock, min(self._deadline.wait_seconds(), POLL_SECONDS))
+            try:
+                with suppress(TimeoutError):
+                    rest = rest[sock.send(rest[:PIECE_BYTES]) :]
+            except OSError:
+                # The server may have closed the connection after its response.
+                if not (early := read_arrived(sock)):
+                    raise
+            if rest and not early:
+                early = read_arrived(sock)
+        if early:
+            self._is_cut_short = True
+            discard_unsent(sock)
+        return early
 
 
 class LimitedReader(io.RawIOBase):
     """Stands in for the socket of a response, whose own timeout would begin anew with each byte that trickles in."""
 
-    def __init__(self, sock: socket.socket, deadline: Deadline, request: Request) -> None:
+    def __init__(self, sock: socket.socket, deadline: Deadline, request: Request, early: bytes) -> None:
         self.deadline = deadline
+        self._early = io.BytesIO(early)
         self._socket = sock
         self._stop = request.stop
         # At "Connection: close", http.client closes the socket early, and only an open file keeps it readable.
@@ -150,6 +167,8 @@ class LimitedReader(io.RawIOBase):
         return True
 
     def readinto(self, buffer: Any) -> int:
+        if count := self._early.readinto(buffer):
+            return count
         while not (self._stop and self._stop.is_set()):
             limit_wait(self._socket, min(self.deadline.wait_seconds(), POLL_SECONDS if self._stop else float("inf")))
             with suppress(TimeoutError):
@@ -165,6 +184,15 @@ def limit_wait(sock: socket.socket, seconds: float) -> None:
     if not seconds:
         raise TimeoutError("it has not responded in time")
     sock.settimeout(seconds)
+
+
+def read_arrived(sock: socket.socket) -> bytes:
+    """Does not wait. It must read, because with TLS a socket is also readable for a session ticket."""
+    sock.settimeout(0)
+    try:
+        return sock.recv(PIECE_BYTES)
+    except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+        return b""
 
 
 def was_closed(idle: socket.socket) -> bool:

@@ -160,6 +160,25 @@ class ClientTests(unittest.TestCase):
         self.assertIn("has failed: its response is not HTTP. Check", str(error))
         self.assertIsNone(error.__cause__)
 
+    def test_a_refusal_ends_an_upload_that_the_server_does_not_read(self):
+        ended = threading.Event()
+
+        def refuse(handler):
+            problem = b'{"code": "unauthorized"}'
+            handler.send_response(401)
+            handler.send_header("Content-Type", "application/problem+json")
+            handler.send_header("Content-Length", str(len(problem)))
+            handler.end_headers()
+            handler.wfile.write(problem)
+            ended.wait()
+
+        url = self.serve(refuse)
+        self.addCleanup(ended.set)
+        # More than the buffers of a connection on loopback hold.
+        self.use(patch("chorus_client._servers.BODY_BYTES_MAX", 1 << 30))
+        error = self.failure_of(Chorus(url).publish, "photos", "x" * (32 << 20))
+        self.assertEqual(("unauthorized", False), (error.code, error.maybe_applied))
+
     def test_keys_with_any_characters_are_set_listed_in_pages_and_deleted(self):
         prefix = f"{self.name} +&ü/../"
         for first in range(0, 1100, 100):
