@@ -1,6 +1,7 @@
 """HTTP for the asyncio client. Only this module needs aiohttp."""
 
 import asyncio
+import io
 import errno
 import ssl
 import sys
@@ -26,6 +27,7 @@ if [int(number) for number in aiohttp.__version__.split(".")[:2]] < [3, 9]:
 # The header X-Chorus-More holds an escaped key.
 HEADER_BYTES_MAX = 64 << 10
 
+PLAIN_BYTES_MAX = 1 << 20
 NO_TIMEOUT = aiohttp.ClientTimeout(total=None)
 
 
@@ -72,7 +74,7 @@ class Session:
             response = await self._client.request(
                 request.method,
                 yarl.URL(url + request.path, encoded=True),
-                data=request.body,
+                data=payload_of(request.body),
                 headers=request.headers,
                 timeout=limits,
                 # A redirect would turn a publish into a read, which succeeds.
@@ -172,6 +174,11 @@ def abort(transport: asyncio.Transport) -> None:
         if sock := transport.get_extra_info("socket"):
             discard_unsent(sock)
         transport.abort()
+
+
+def payload_of(body: bytes | None) -> bytes | io.BytesIO | None:
+    """For more plain bytes than this, aiohttp emits a ResourceWarning, which is an exception under -W error."""
+    return io.BytesIO(body) if body and len(body) > PLAIN_BYTES_MAX else body
 
 
 def raise_standard(error: BaseException, alarm: Alarm | None, was_connected: bool = True) -> None:

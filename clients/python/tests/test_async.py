@@ -56,6 +56,11 @@ class AsyncTests(unittest.IsolatedAsyncioTestCase):
         spy = patch.object(Servers, "resume", autospec=True, side_effect=Servers.resume).start()
         return lambda: sum(route in call.args[1].request.path for call in spy.call_args_list)
 
+    async def test_a_large_body_causes_no_warning(self):
+        with warnings.catch_warnings():
+            warnings.filterwarnings("error", "Sending a large body")
+            await self.chorus.publish(self.name, "\x01" * 300_000)
+
     def publish_all(self, values, **options):
         calls = (self.chorus.publish(self.name, value, **options) for value in values)
         return asyncio.gather(*calls, return_exceptions=True)
