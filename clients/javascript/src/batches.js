@@ -1,5 +1,6 @@
 // Puts calls into batches, and batches into lanes.
 
+import { byteLengthOf } from "./bodies.js";
 import { onAbort } from "./wait.js";
 
 /** @import { Deadline } from "./deadline.js" */
@@ -171,7 +172,7 @@ export class Batch {
       this.sent = [];
       let length = 0;
       for (const call of this.calls) {
-        length += call.item.json.length;
+        length += call.bytes;
         if (length > lengthMax && this.sent.length > 0) break;
         call.isSent = true;
         this.sent.push(call);
@@ -205,6 +206,7 @@ export class Call {
    */
   constructor(item, batch, start, signal, resolve, reject) {
     this.item = item;
+    this.bytes = byteLengthOf(item.json);
     this.batch = batch;
     this.start = start;
     this.resolve = resolve;

@@ -131,7 +131,7 @@ export class Lanes {
     const signal = batch.cancellation?.signal;
     last.endsWithRequest = !signal;
     const shipment = {
-      bytes: calls.reduce((sum, call) => sum + call.item.json.length, 0),
+      bytes: calls.reduce((sum, call) => sum + call.bytes, 0),
       seal: (bytesMax = Infinity) => batch.seal(bytesMax),
       unseal: () => {
         batch.unseal();

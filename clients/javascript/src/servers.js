@@ -1,3 +1,4 @@
+import { byteLengthOf } from "./bodies.js";
 import { CLUSTER_HEADER, ClusterChoice } from "./clusters.js";
 import { Clock, Deadline } from "./deadline.js";
 import { ChorusError, connectTimeout, isOutage, lateness, unreachable } from "./errors.js";
@@ -458,12 +459,12 @@ export class Servers {
  * @param {string} path
  * @param {string | undefined} body
  */
-const bytesOf = (path, body) => path.length + (body?.length ?? 0);
+const bytesOf = (path, body) => path.length + byteLengthOf(body ?? "");
 
 /** @param {string | undefined} body */
 function checkedBody(body) {
   // A character takes three bytes at most.
-  if (body && 3 * body.length > BODY_BYTES_MAX && new TextEncoder().encode(body).length > BODY_BYTES_MAX) {
+  if (body && 3 * body.length > BODY_BYTES_MAX && byteLengthOf(body) > BODY_BYTES_MAX) {
     const detail = `a request can have at most ${BODY_BYTES_MAX} bytes`;
     throw new ChorusError({ code: "too_large", status: 413, detail, cure: "Write less at once" });
   }

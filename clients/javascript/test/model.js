@@ -203,7 +203,7 @@ export class World {
       query: searchParams,
       headers,
       signal,
-      bytes: HEADER_BYTES + (body?.length ?? 0),
+      bytes: HEADER_BYTES + Buffer.byteLength(body ?? ""),
       isLeaderless: this.leaderless?.test(decodeURIComponent(address) + body),
       route: pathname.split("/").at(-1),
       lane: searchParams.get("lane"),
