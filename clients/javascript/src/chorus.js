@@ -1,3 +1,4 @@
+import { sendingInPieces } from "./bodies.js";
 import { printError, refuseUnknown } from "./errors.js";
 import { PendingWrites } from "./pending-writes.js";
 import { Reading } from "./reading.js";
@@ -73,8 +74,9 @@ export class Chorus {
    * @param {string | string[]} servers The URLs of the HTTP ports, as an array or separated by commas.
    * @param {ChorusOptions} options
    */
-  constructor(servers, { token, timeoutMs, onError = printError, fetch = globalThis.fetch, ...rest } = {}) {
+  constructor(servers, { token, timeoutMs, onError = printError, fetch, ...rest } = {}) {
     refuseUnknown(rest);
+    fetch ??= sendingInPieces(globalThis.fetch);
     this.#servers = new Servers(servers, { token, timeoutMs, fetch, onError });
     this.#onError = onError;
     this.#keyed = messageLanes(this.#servers);
