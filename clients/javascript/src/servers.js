@@ -38,6 +38,8 @@ const CONNECT_MS = 1_000;
 // A server may close the connection during a longer body. That would look like an outage, for which a worker waits.
 const BODY_BYTES_MAX = 5 << 20;
 
+const JSON_TYPE = { "Content-Type": "application/json" };
+
 /**
  * @typedef {object} Request
  * @property {string} path
@@ -414,7 +416,7 @@ export class Servers {
     const fetch = this.#fetch;
     const response = await fetch(url + path + lane, {
       method: body === undefined ? "GET" : method,
-      headers: { ...this.#headers, ...this.#cluster.headers, ...headers },
+      headers: { ...this.#headers, ...this.#cluster.headers, ...(body ? JSON_TYPE : {}), ...headers },
       // Node's fetch would make a costly stream even of the empty body of a take.
       body: body || undefined,
       signal,
