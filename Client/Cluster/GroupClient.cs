@@ -39,6 +39,13 @@ internal sealed class GroupClient(ClusterTarget target, ClusterPlan plan, int gr
         return (int?)versions?["enabled"] < version && (int?)versions?["supported"] >= version;
     }
 
+    /// <summary>The command version that is switched on; null if no leader says it.</summary>
+    public async Task<int?> FindEnabledVersionAsync()
+    {
+        ProgramResult result = await TryAsync(["command-version"], StatusSeconds).ConfigureAwait(false);
+        return result.IsOk ? (int?)Parse(result.Output)?["enabled"] : null;
+    }
+
     /// <summary>Removes those members that the leader lists, and whose names meet a condition.</summary>
     /// <param name="isMeant">The condition.</param>
     /// <param name="acceptsDataLoss">Whether they may take the last copy of messages with them.</param>

@@ -143,7 +143,7 @@ test_renewal() {
 test_upgrade() {
   step "an upgrade that is interrupted, a crash, and the rest of the upgrade"
   local upgrade pid number
-  Client cluster upgrade -dir prod -programs next/bin >upgrading &
+  next/bin/Client cluster upgrade -dir prod -programs next/bin >upgrading &
   upgrade=$!
   wait_for 600 grep -q restarting upgrading || fail "the upgrade does not begin"
   kill -KILL "$upgrade"

@@ -49,6 +49,11 @@ internal sealed class RollingUpgrade(Launcher launcher)
             LoggerEnvironment = request.LoggerEnvironment,
         };
         await Target.CheckAsync(rollout).ConfigureAwait(false);
+        if (Target is MachineTarget machines)
+        {
+            string version = await machines.AskVersionAsync(rollout.Plan, Plan.Nodes.First()).ConfigureAwait(false);
+            await ReleaseCheck.RunAsync(launcher, version).ConfigureAwait(false);
+        }
 
         launcher.WarnOfIdleServers();
         await Target.InstallAsync(rollout).ConfigureAwait(false);

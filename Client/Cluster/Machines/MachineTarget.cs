@@ -84,6 +84,11 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
     public virtual Task<IReadOnlyList<MachineFailure>> InspectKeysAsync(ClusterPlan plan) =>
         Task.FromResult<IReadOnlyList<MachineFailure>>([]);
 
+    /// <summary>After the check of a rollout: what a server's next program prints for <c>-version</c>.</summary>
+    public async Task<string> AskVersionAsync(ClusterPlan plan, ServerProcess server) => string.Join(
+        ' ', await ShellOf(plan, plan.HostOf(server)).CallAsync(["say_version", NextProgramOf(plan, server)])
+            .ConfigureAwait(false));
+
     /// <summary>The time on a machine; null if it does not tell.</summary>
     public async Task<DateTimeOffset?> ReadClockAsync(ClusterPlan plan, ClusterHost host)
     {
@@ -271,6 +276,10 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
 
     /// <summary>The executable of a program, on the servers' machines.</summary>
     protected abstract string PathOf(ClusterPlan plan, string program);
+
+    /// <summary>After the check of a rollout: the executable that a server is going to run.</summary>
+    protected virtual string NextProgramOf(ClusterPlan plan, ServerProcess server) =>
+        PathOf(plan, ProgramOf(plan, server));
 
     /// <summary>Refuses a launch folder whose keys the rollout must not bring to the servers.</summary>
     protected virtual Task CheckFolderAsync(Rollout rollout) => rollout.Plan.IsSecure

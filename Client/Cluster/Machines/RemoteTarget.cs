@@ -65,6 +65,9 @@ internal abstract class RemoteTarget(LaunchContext context, string root) : Machi
 
     protected override string PathOf(ClusterPlan plan, string program) => $"{root}/{Current}/{program}";
 
+    protected override string NextProgramOf(ClusterPlan plan, ServerProcess server) =>
+        $"{root}/{_staged.GetValueOrDefault(plan.HostOf(server)!.Host, Current)}/{ProgramOf(plan, server)}";
+
     protected override async Task CheckProgramsAsync(Rollout rollout)
     {
         ClusterPlan plan = rollout.Plan;
@@ -90,7 +93,7 @@ internal abstract class RemoteTarget(LaunchContext context, string root) : Machi
     {
         ClusterHost host = plan.HostOf(server)!;
         string folder = $"{root}/trial-{RandomNumberGenerator.GetHexString(16, lowercase: true)}";
-        string program = $"{root}/{_staged.GetValueOrDefault(host.Host, Current)}/{ProgramOf(plan, server)}";
+        string program = NextProgramOf(plan, server);
         string[] arguments =
             [DataOf(server), VariablesOf(plan), program, .. trial.FlagsOf(server, DataOf(server), folder)];
         return plan.MakesKeys

@@ -7,6 +7,9 @@ say_input() { while IFS= read -r said || [ -n "$said" ]; do say "$said"; done; }
 fail() { echo "$1" >&2; exit 1; }
 say_time() { say "$(date +%s)"; }
 
+# say_version PROGRAM
+say_version() { "$1" -version </dev/null | say_input; }
+
 # say_revisions FOLDER: the first and the last one, if there are any.
 say_revisions() { [ ! -s "$1/keys/revisions" ] || sed -n -e 1p -e '$p' "$1/keys/revisions" | say_input; }
 

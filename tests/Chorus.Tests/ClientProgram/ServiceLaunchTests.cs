@@ -85,6 +85,17 @@ public sealed class ServiceLaunchTests : IDisposable
     }
 
     [Fact]
+    public void An_upgrade_to_a_newer_release_needs_the_client_of_that_release()
+    {
+        _machines.Respond("say_version", "Kvstore 99.1.0");
+
+        Assert.Equal(1, Run("upgrade"));
+
+        Assert.Contains("with the Client that lies beside them", _program.Error);
+        Assert.Empty(_machines.CallsOf("use_programs").Concat(_machines.CallsOf("stop_server")));
+    }
+
+    [Fact]
     public void A_logger_starts_without_the_guests_whose_keys_its_machine_has_lost()
     {
         GuestRecording guest = Recording with { Host = Alpha };
