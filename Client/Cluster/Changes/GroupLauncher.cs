@@ -60,6 +60,8 @@ internal sealed class GroupLauncher(Launcher launcher)
         if (IsDryRun)
             return group;
 
+        if (map is null)
+            Target.Confirm("shards it, which cannot be undone");
         if (replaces)
             await DiscardAsync(group).ConfigureAwait(false);
         await StartAsync(plan, pending).ConfigureAwait(false);
