@@ -64,6 +64,11 @@ internal sealed class SshConnections
                 return;
             ProgramResult result = await Program("-G").RunAsync([], default, LocalTimeout, stop).ConfigureAwait(false);
             string[] settings = result.Output.Split('\n');
+            // Otherwise every call would wait on a connection whose machine has gone. With BatchMode, Debian's
+            // default is 300 seconds instead of none.
+            if (settings.Contains("serveraliveinterval 0")
+                || (settings.Contains("serveraliveinterval 300") && settings.Contains("batchmode yes")))
+                _options.Add("-oServerAliveInterval=10");
             bool isShared = settings.Any(line => line.StartsWith("controlpath ", StringComparison.Ordinal));
             if (!result.IsOk || isShared)
                 return;
@@ -72,11 +77,6 @@ internal sealed class SshConnections
             if (_folder is null)
                 return;
             _options.AddRange("-oControlMaster=auto", $"-oControlPersist={PersistSeconds}", $"-oControlPath={Socket}");
-            // Otherwise every call would wait on a connection whose machine has gone. With BatchMode, Debian's
-            // default is 300 seconds instead of none.
-            if (settings.Contains("serveraliveinterval 0")
-                || (settings.Contains("serveraliveinterval 300") && settings.Contains("batchmode yes")))
-                _options.Add("-oServerAliveInterval=10");
         }
 
         public async Task CloseAsync()
