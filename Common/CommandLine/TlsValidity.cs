@@ -39,7 +39,8 @@ internal sealed class TlsValidity
     {
         Period first = _needed.MinBy(one => one.Until)!, last = _needed.MaxBy(one => one.From)!;
         Period? due = _needed.Where(one => now > one.Renewal).MinBy(one => one.Until);
-        const string Renew = "Replace it in that file; the server needs no restart";
+        const string Renew = "Replace it in that file; the server needs no restart. If Client cluster has installed "
+            + "the file, run Client cluster push instead";
         return now > first.Until ? new($"{first}, so connections fail", Renew, IsInvalid: true)
             : now < last.From ? new(
                 $"{last}, so connections fail",

@@ -1,3 +1,4 @@
+using Chorus.Client.Cluster;
 using Chorus.Common.Health;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
@@ -64,6 +65,8 @@ internal static class GrantAdvice
             string message = $"{server.Name} has other {kind.Name} in force than {reference.Name}";
             string cure = $"Copy the current folder {Keyring.TrustFolder} to all servers, and let them read it. If a "
                 + "caller remains, run Client access revoke on that server's keyring";
+            if (local is not null && ClusterFolder.IsPushed(Path.GetDirectoryName(local.Name)!))
+                cure = "Run Client cluster push with the -dir that has this keyring";
             if (server.List.Value is { } actual && reference.List.Value is { } expected)
                 message += Differences(kind.GrantsOf(actual), kind.GrantsOf(expected));
             else
