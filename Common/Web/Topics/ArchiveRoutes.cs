@@ -37,6 +37,8 @@ internal static class ArchiveRoutes
         long uncopied = topic.Partitions.Sum(range => (long)range.Uncopied);
         if (uncopied > 0)
             json["uncopied"] = uncopied;
+        if (topic.Deleted)
+            json["deleted"] = true;
         if (isAmbiguous)
             json["ambiguous"] = true;
         return json;

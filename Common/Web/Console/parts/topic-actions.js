@@ -130,6 +130,7 @@ export function changeTopic(page, topic, onDone) {
 export function trimTopic(page, topic, onDone) {
   const labels = { end: "The end (all messages)" };
   let planned = null;
+  let removed = 0;
   ask(page, {
     title: `Trim ${topic.topic}`,
     fields: placeFields(topic, { title: "Remove messages before", labels, place: "time" }),
@@ -140,7 +141,7 @@ export function trimTopic(page, topic, onDone) {
         reloadTopic(topic.topic, topic.id, signal),
       ]);
       const removedOf = ({ partition, offset }) => Math.max(0, offset - now.partitions[partition].first);
-      const removed = found.partitions.reduce((sum, one) => sum + removedOf(one), 0);
+      removed = found.partitions.reduce((sum, one) => sum + removedOf(one), 0);
       planned = { before: found.cursor, partition: values.partition ? Number(values.partition) : undefined };
       if (removed === 0) return { text: "The replicas have no message before that place." };
       const messages = `${topic.compact ? "up to " : ""}${count(removed, "message")}`;
@@ -149,6 +150,7 @@ export function trimTopic(page, topic, onDone) {
       return { text: `${text} Loggers and backups keep their copies.${timers}`, losesData: true };
     },
     async run() {
+      if (removed === 0) return "Nothing was removed.";
       const path = `${topicPath(topic.topic)}/trim`;
       const { dropped_jobs: jobs } = await change("POST", path, planned, sameTopic(topic.id));
       onDone();

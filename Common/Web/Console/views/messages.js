@@ -9,7 +9,7 @@ import { KeySearch } from "../lib/key-search.js";
 import { Scan } from "../lib/scan.js";
 import { childOf, pause, untilVisible } from "../lib/wait.js";
 import { choice, field, openPanel } from "../parts/dialog.js";
-import { button, empty, facts, meter, problemBox, soft } from "../parts/page.js";
+import { badge, button, empty, facts, meter, problemBox, soft } from "../parts/page.js";
 import { placeFields, placeOf } from "../parts/place.js";
 import { pager, rowLink, table } from "../parts/table.js";
 import { exactTime, messageContent, preview, wholeText } from "../parts/value.js";
@@ -84,7 +84,10 @@ class MessageList {
       const onOpen = () => openMessage(page, topic, partition, offset);
       return rowLink(addressWith({ open: `${partition}:${offset}` }), dateAndClock(time), onOpen);
     };
-    const valueCell = (message) => preview(fieldOf(message, "value"), message.tombstone ? "tombstone" : "none");
+    const valueCell = (message) => [
+      message.offset < topic.partitions[message.partition]?.first && [badge("from a Logger"), " "],
+      preview(fieldOf(message, "value"), message.tombstone ? "tombstone" : "none"),
+    ];
     const hasPartitions = topic.partitions.length > 1;
     this.columns = [
       { title: "Time", kind: "time", cell: linkOf },

@@ -35,7 +35,11 @@ export function show(page) {
   const refresh = poll(page, async (signal) => {
     const topic = await get(topicPath(name), {}, signal);
     measure([topic]);
-    const badges = [topic.compact && badge("compacted"), topic.live_exceeds_limit && badge("losing keys", "bad")];
+    const badges = [
+      topic.compact && badge("compacted"),
+      topic.deleted && badge("deleted"),
+      topic.live_exceeds_limit && badge("losing keys", "bad"),
+    ];
     const actions = mayChange(page.access, name) && actionsOf(page, topic, refresh);
     update(
       head,

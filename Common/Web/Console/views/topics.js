@@ -37,6 +37,7 @@ function columnsOf(isStore) {
   const nameOf = (topic) => [
     rowLink(addressOf(["topics", topic.topic]), topic.topic),
     topic.compact && [" ", badge("compacted")],
+    topic.deleted && [" ", badge("deleted")],
     topic.ambiguous && [" ", badge("in several clusters")],
     topic.timers > 0 && [" ", badge(count(topic.timers, "timer"))],
   ];
