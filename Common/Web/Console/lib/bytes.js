@@ -20,7 +20,9 @@ function decode(base64) {
 
 /** The text of a field; of binary data, the printable ASCII with escapes for the other bytes. */
 export function textOf(field, bytesMax = field.bytes.length) {
-  if (field.text !== null) return field.text.slice(0, bytesMax);
+  // As a stream, the decoder leaves out a character that is cut in two.
+  if (field.text !== null)
+    return new TextDecoder("utf-8", { ignoreBOM: true }).decode(field.bytes.subarray(0, bytesMax), { stream: true });
   const isPrintable = (byte) => byte >= 0x20 && byte < 0x7f;
   const characterOf = (byte) => (isPrintable(byte) ? String.fromCharCode(byte) : `\\x${hex(byte)}`);
   return Array.from(field.bytes.subarray(0, bytesMax), characterOf).join("");

@@ -85,8 +85,9 @@ export function valueViewer(title, field, absent = "There is none.") {
     update(element, h("h3", null, title), h("p", { class: "soft" }, field === null ? absent : "It is empty."));
     return element;
   }
+  const asJson = (most) => indented(field.text, textOf(field, most).length);
   const formats = {
-    ...(field.text !== null && isJson(field.text) && { JSON: (most) => indented(field.text, most) }),
+    ...(field.text !== null && isJson(field.text) && { JSON: asJson }),
     Text: (most) => textOf(field, most),
     Hex: (most) => hexDump(field.bytes.subarray(0, most)),
   };
