@@ -28,6 +28,14 @@ export function textOf(field, bytesMax = field.bytes.length) {
   return Array.from(field.bytes.subarray(0, bytesMax), characterOf).join("");
 }
 
+/** The bytes of a typed text, in which `\xff` stands for one byte, as textOf shows it. */
+export function bytesOf(text) {
+  const encoder = new TextEncoder();
+  // The digits of the escapes are at the odd places.
+  const bytesOfPart = (part, place) => (place % 2 === 1 ? [Number.parseInt(part, 16)] : [...encoder.encode(part)]);
+  return Uint8Array.from(text.split(/\\x([\da-f]{2})/i).flatMap(bytesOfPart));
+}
+
 /** Sixteen bytes in each line, between their position and their ASCII. */
 export function hexDump(bytes) {
   const lines = [];

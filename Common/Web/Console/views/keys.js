@@ -2,7 +2,7 @@
 
 import { addressOf, addressWith, go, queryOf } from "../lib/address.js";
 import { Problem, send } from "../lib/api.js";
-import { escapeBytes, fieldOf } from "../lib/bytes.js";
+import { bytesOf, escapeBytes, fieldOf } from "../lib/bytes.js";
 import { h, update } from "../lib/dom.js";
 import { count, relative, size } from "../lib/format.js";
 import { PREVIEW_BYTES } from "../lib/scan.js";
@@ -26,8 +26,8 @@ export function show(page) {
   const body = h("div", { class: "card flush" }, empty("Loading…"));
   page.root.append(heading("Keys"), toolbar(prefix, page.access.prefixes), body);
   async function load(signal) {
-    const query = queryOf({ prefix, details: 1, limit: PAGE_ROWS, shorten: PREVIEW_BYTES });
-    const response = await send("GET", `key${query}&after=${after}`, { signal });
+    const query = queryOf({ details: 1, limit: PAGE_ROWS, shorten: PREVIEW_BYTES });
+    const response = await send("GET", `key${query}&prefix=${escapeBytes(bytesOf(prefix))}&after=${after}`, { signal });
     const entries = await response.json();
     const next = response.headers.get("X-Chorus-More");
     const turnTo = (key) => () => go(addressWith({ after: key }));
@@ -56,7 +56,7 @@ function toolbar(prefix, allowed) {
   });
   const onsubmit = (event) => {
     event.preventDefault();
-    go(addressOf(["keys"], { prefix: input.value.trim() }));
+    go(addressOf(["keys"], { prefix: input.value }));
   };
   const links = allowed.map((one) => [" ", link(addressOf(["keys"], { prefix: one }), one)]);
   const limit = allowed.length > 0 && h("p", { class: "soft" }, "Your token may read", links);
