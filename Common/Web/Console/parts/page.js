@@ -11,6 +11,13 @@ const TOAST_MS = 6_000;
 // A request that is hard work for the server is repeated less often: it may take this share of the time.
 const BUSY_SHARE = 1 / 20;
 
+// The server's cures for these name requests of the API.
+const CURES = {
+  no_topic: "The view Topics lists those that exist",
+  no_consumer: "The view Consumers lists those that exist",
+  no_job: "It may have been finished or discarded meanwhile",
+};
+
 /** The head of a view. `above` is a link or a text over its title. */
 export function heading(title, { above, badges, actions } = {}) {
   return h(
@@ -44,6 +51,9 @@ export function empty(title, ...explanation) {
   return h("div", { class: "empty" }, h("b", null, title), explanation.length > 0 && h("p", null, explanation));
 }
 
+/** What stands in place of a list until `poll` has loaded it. It is hidden while that fails. */
+export const loading = () => h("div", { class: "empty loading" }, h("b", null, "Loading…"));
+
 /** A row of figures, from [label, value, tone]. */
 export function figures(...entries) {
   const entry = ([label, value, tone]) => h("div", { class: tone }, h("dt", null, label), h("dd", null, value));
@@ -75,7 +85,7 @@ export function meter(share, tone = "good") {
 
 /** A failure with its cure. */
 export function problemBox(error, tone = "bad") {
-  const cure = error.cure && h("p", null, sentence(error.cure));
+  const cure = error.cure && h("p", null, sentence(CURES[error.code] ?? error.cure));
   return h(
     "div",
     { class: `note ${tone}`, role: "alert" },
@@ -104,8 +114,11 @@ export function poll(page, load, leastMs = POLL_MS) {
       try {
         await load(page.signal);
         update(page.problem);
+        page.root.classList.remove("failing");
       } catch (error) {
-        if (!page.signal.aborted) update(page.problem, problemBox(error));
+        if (page.signal.aborted) return;
+        update(page.problem, problemBox(error));
+        page.root.classList.add("failing");
       }
       await pause(Math.min(POLL_MS_MAX, Math.max(leastMs, (performance.now() - start) / BUSY_SHARE)), round.signal);
       round.abort();

@@ -4,7 +4,7 @@
 import { remember } from "../lib/address.js";
 import { h, update } from "../lib/dom.js";
 import { whole } from "../lib/format.js";
-import { button, empty } from "./page.js";
+import { button, empty, loading } from "./page.js";
 
 const PAGE_ROWS = 50;
 
@@ -45,7 +45,7 @@ const plainHead = (column) => h("th", { scope: "col", class: column.kind }, colu
  */
 export function searchableTable(params, { label, keyOf, textOf, firstSort, whenEmpty }) {
   const state = { search: params.search ?? "", sort: params.sort ?? firstSort, page: Number(params.page) || 1 };
-  const body = h("div", { class: "card flush" }, empty("Loading…"));
+  const body = h("div", { class: "card flush" }, loading());
   const oninput = (event) => set({ search: event.target.value, page: 1 });
   const name = `Search ${label.toLowerCase()}`;
   const input = h("input", { type: "search", placeholder: name, "aria-label": name, value: state.search, oninput });

@@ -7,7 +7,7 @@ import { h, update } from "../lib/dom.js";
 import { count, relative, size } from "../lib/format.js";
 import { PREVIEW_BYTES } from "../lib/scan.js";
 import { openPanel } from "../parts/dialog.js";
-import { empty, facts, heading, link, poll, soft } from "../parts/page.js";
+import { empty, facts, heading, link, loading, poll, soft } from "../parts/page.js";
 import { pager, rowLink, table } from "../parts/table.js";
 import { exactTime, preview, valueViewer, wholeText } from "../parts/value.js";
 
@@ -23,7 +23,7 @@ const nameOf = (entry) => escapeBytes(fieldOf(entry, "key").bytes);
 export function show(page) {
   const prefix = page.params.prefix ?? page.access.prefixes[0] ?? "";
   const after = escaped(page.params.after);
-  const body = h("div", { class: "card flush" }, empty("Loading…"));
+  const body = h("div", { class: "card flush" }, loading());
   page.root.append(heading("Keys"), toolbar(prefix, page.access.prefixes), body);
   async function load(signal) {
     const query = queryOf({ details: 1, limit: PAGE_ROWS, shorten: PREVIEW_BYTES });

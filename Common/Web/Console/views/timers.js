@@ -7,7 +7,7 @@ import { h, update } from "../lib/dom.js";
 import { count, dateAndClock, relative } from "../lib/format.js";
 import { PREVIEW_BYTES } from "../lib/scan.js";
 import { ask, openPanel } from "../parts/dialog.js";
-import { button, empty, facts, poll, soft } from "../parts/page.js";
+import { button, empty, facts, loading, poll, soft } from "../parts/page.js";
 import { pager, rowLink, table } from "../parts/table.js";
 import { exactTime, messageContent, preview, wholeText } from "../parts/value.js";
 
@@ -18,7 +18,7 @@ export const scheduleOf = ({ cron, zone }) => (cron ? [h("code", null, cron), " 
 
 export function timersTab(page, element, topic) {
   const { prefix, after, open } = page.params;
-  const body = h("div", { class: "card flush" }, empty("Loading…"));
+  const body = h("div", { class: "card flush" }, loading());
   element.append(toolbar(prefix), body);
   const refresh = poll(page, async (signal) => {
     const { timers, more } = await listTimers(
