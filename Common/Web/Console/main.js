@@ -1,6 +1,6 @@
 // Finds out what this server offers to this caller, and shows the view that the address names.
 
-import { addressOf, currentAddress } from "./lib/address.js";
+import { addressOf, closesPanel, currentAddress } from "./lib/address.js";
 import { get, token } from "./lib/api.js";
 import { cluster, followCluster, lossOfStatus, watchCluster } from "./lib/cluster.js";
 import { h, update, visible } from "./lib/dom.js";
@@ -69,7 +69,7 @@ function run(access, signal) {
     showView(access, shown.signal);
   }
   followCluster(signal);
-  addEventListener("hashchange", route, { signal });
+  addEventListener("hashchange", (event) => closesPanel(event) || route(), { signal });
   route();
   if (!token.get()) return;
   const signOut = () => {

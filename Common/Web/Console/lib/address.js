@@ -2,8 +2,10 @@
 // proxy therefore see only the root of the console.
 
 /** The segments and the parameters of the current address. */
-export function currentAddress() {
-  const [path, ...query] = location.hash.replace(/^#\/?/, "").split("?");
+export const currentAddress = () => parse(location.hash);
+
+function parse(hash) {
+  const [path, ...query] = hash.replace(/^#\/?/, "").split("?");
   const segments = path.split("/").filter(Boolean).map(decodeSegment);
   return { segments, params: Object.fromEntries(new URLSearchParams(query.join("?"))) };
 }
@@ -35,6 +37,25 @@ export function addressWith(changes) {
 /** Records a change that the view has made itself, without showing the view anew. */
 export function remember(changes) {
   history.replaceState(null, "", addressWith(changes));
+}
+
+/** Records that a panel is open, as a step of its own, so that Back closes it. */
+export function enterPanel(name) {
+  if (currentAddress().params.open !== name) history.pushState({ isPanel: true }, "", addressWith({ open: name }));
+}
+
+/** Records that the user has closed the panel. */
+export function leavePanel() {
+  if (history.state?.isPanel) history.back();
+  else remember({ open: null });
+}
+
+/** Whether a hashchange event only closes a panel, so that the view below it can stay. */
+export function closesPanel({ oldURL }) {
+  if (!oldURL) return false;
+  const [before, now] = [parse(new URL(oldURL).hash), currentAddress()];
+  const withoutPanel = addressOf(before.segments, { ...before.params, open: null });
+  return Boolean(before.params.open) && withoutPanel === addressOf(now.segments, now.params);
 }
 
 /** Shows a view, even if it is the current one. */

@@ -1,6 +1,6 @@
 // Forms and panels over a view. The browser's <dialog> keeps the focus inside, and closes at Escape.
 
-import { remember } from "../lib/address.js";
+import { enterPanel, leavePanel } from "../lib/address.js";
 import { h, update } from "../lib/dom.js";
 import { childOf, pause } from "../lib/wait.js";
 import { button, empty, problemBox, toast } from "./page.js";
@@ -134,9 +134,10 @@ export async function openPanel(page, { name, title, load }) {
   const head = h("div", { class: "panel-head" }, h("h2", null, title), button("Close", close));
   const onclick = (event) => event.target === dialog && close();
   const dialog = h("dialog", { class: "panel", "aria-label": title, onclick }, h("div", null, head, body));
-  dialog.addEventListener("close", () => page.signal.aborted || remember({ open: null }));
-  remember({ open: name });
+  dialog.addEventListener("close", () => page.signal.aborted || leavePanel());
+  enterPanel(name);
   const signal = present(page, dialog);
+  addEventListener("hashchange", close, { signal });
   try {
     body.replaceChildren(h("div", null, await load(signal, close)));
   } catch (error) {
