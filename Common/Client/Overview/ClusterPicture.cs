@@ -103,7 +103,12 @@ internal sealed record ClusterPicture
     /// <summary>The same for a caller with a prefix limit.</summary>
     internal ClusterPicture For(Principal caller) => this with
     {
-        Findings = [.. Findings.Select(finding => finding.For(caller))],
+        // A notice changes no colour, so without its text it says nothing.
+        Findings =
+        [
+            .. Findings.Where(finding => finding.Severity != Severity.Notice || finding.For(caller) == finding)
+                .Select(finding => finding.For(caller)),
+        ],
         Nodes = [.. Nodes.Select(node => node with { Trouble = node.TroubleWithoutTopics ?? node.Trouble })],
         Events = [.. Events.Select(one => one.WithoutTopics())],
     };

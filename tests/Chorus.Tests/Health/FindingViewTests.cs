@@ -281,6 +281,20 @@ public sealed class FindingViewTests : IDisposable
         Assert.DoesNotContain("payroll", $"{json}{replica.ReachedLimits}");
     }
 
+    [Theory]
+    [InlineData("orders", true)]
+    [InlineData("payroll", false)]
+    public void The_console_shows_a_notice_only_to_callers_who_may_read_it(string prefix, bool isShown)
+    {
+        _scene.AddConsumer(new() { Paused = true });
+        var cluster = new ClusterStatus { Nodes = [new NodeStatus("a", "a:1", _scene.Leader)] };
+        var caller = new Principal("shop", "reader", [prefix], hasToken: true);
+
+        ClusterPicture picture = ClusterPicture.Of(cluster, null, DateTimeOffset.UtcNow).For(caller);
+
+        Assert.Equal(isShown, picture.Findings.Any(finding => finding.Kind.Code == "consumer_paused"));
+    }
+
     private int Run(params string[] command) => _scene.Program.Run([.. command, "-servers", ":11000"]);
 
     private JsonNode Top()
