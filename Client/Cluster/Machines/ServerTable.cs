@@ -10,10 +10,7 @@ internal static class ServerTable
     {
         Observation? node = seen.Where(one => one is { Process.IsLogger: false, State: ProcessState.Running })
             .OrderByDescending(one => one.Responds).FirstOrDefault();
-        if (node is null)
-            return null;
-        string endpoint = plan.EndpointOf(node.Process, ports => ports.Http);
-        return $"{(plan.HasTls ? "https" : "http")}://{endpoint}/";
+        return node is null ? null : PageOf(plan, node.Process);
     }
 
     public static string Of(ClusterPlan plan, IReadOnlyList<Observation> seen, string? keyring)
@@ -33,6 +30,7 @@ internal static class ServerTable
             $"attached: {one.Name} at {one.EndpointOf(one.Ports.Transfer)} in {one.Logger.Name} of {one.OtherFolder}"));
         lines.Add(
             PageOf(plan, seen) is { } page ? $"console: {page}{NeedsOf(plan)}" : "console: none, because no node runs");
+        lines.AddRange(plan.InService().Loggers.Select(logger => $"archive of {logger.Name}: {PageOf(plan, logger)}"));
         if (plan.Kafka > 0)
         {
             IEnumerable<string> kafka =
@@ -43,6 +41,9 @@ internal static class ServerTable
             lines.Add($"{(plan.IsSecure ? "operators" : "clients")} need: export {Keyring.FolderVariable}={keyring}");
         return string.Join('\n', lines);
     }
+
+    private static string PageOf(ClusterPlan plan, ServerProcess server) =>
+        $"{(plan.HasTls ? "https" : "http")}://{plan.EndpointOf(server, ports => ports.Http)}/";
 
     private static string ProcessOf(Observation seen) => seen.State switch
     {

@@ -44,5 +44,6 @@ public sealed class ClusterUpTests
 
         Assert.Equal("http://127.0.0.1:18002/", ServerTable.PageOf(plan, seen));
         Assert.Null(ServerTable.PageOf(plan, seen[..1]));
+        Assert.Contains("archive of log0: http://127.0.0.1:18500/", ServerTable.Of(plan, seen, keyring: null));
     }
 }
