@@ -20,7 +20,7 @@ def ticket_for(user: int) -> str:
     seconds = random.randint(15, 30) if options.ttl is None else options.ttl
     claims = {"aud": "chorus", "exp": int(time.time()) + seconds, "sub": str(user),
               "topic": "inbox", "keys": ["all"], "prefixes": [f"user/{user}/"]}
-    return jwt.encode(claims, private_key, algorithm="ES256", headers={"kid": "shop"})
+    return jwt.encode(claims, private_key, algorithm="ES256", headers={"kid": options.signer})
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -46,8 +46,9 @@ class Handler(BaseHTTPRequestHandler):
 
 
 parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument("key", type=Path, help="the file with the private key of the signer 'shop'")
+parser.add_argument("key", type=Path, help="the file with the private key of the signer")
 parser.add_argument("servers", nargs="+", help="the URLs of replicas or Loggers, such as http://localhost:18000")
+parser.add_argument("--signer", default="shop", help="its name (default: shop); that of cluster up -secure is app")
 parser.add_argument("--port", type=int, default=8080)
 parser.add_argument("--ttl", type=int, help="seconds for which a ticket is valid (default: 15 to 30)")
 parser.add_argument("--removed", type=int, action="append", default=[], help="a user who gets no more tickets")
