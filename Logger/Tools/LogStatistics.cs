@@ -16,15 +16,13 @@ internal sealed class LogStatistics
 
     public int PayloadBytesMax { get; private set; }
 
+    /// <summary>A fixed start writes its first record without a time, so that one has the time of the next.</summary>
     public RecordHeader First { get; private set; }
 
     public RecordHeader Last { get; private set; }
 
-    /// <summary>Time of the first record that has one: a fixed start writes its first record without.</summary>
-    public long StartMicros { get; private set; }
-
     /// <summary>Seconds from the first record to the last one.</summary>
-    public double Seconds => StartMicros > 0 ? (Last.TimeMicros - StartMicros) / 1e6 : 0;
+    public double Seconds => First.TimeMicros > 0 ? (Last.TimeMicros - First.TimeMicros) / 1e6 : 0;
 
     public IEnumerable<(RecordKind Kind, ulong Records, long Bytes)> Kinds =>
         _kinds.OrderBy(kind => kind.Key).Select(kind => (kind.Key, kind.Value.Records, kind.Value.Bytes));
@@ -35,14 +33,16 @@ internal sealed class LogStatistics
     {
         if (Records == 0)
             First = header;
-        if (StartMicros == 0)
-            StartMicros = header.TimeMicros;
+        if (First.TimeMicros == 0)
+            First = First with { TimeMicros = header.TimeMicros };
         Records++;
         Bytes += header.RecordLength;
         PayloadBytesMax = Math.Max(PayloadBytesMax, header.PayloadLength);
         Last = header;
-        (ulong records, long bytes) = _kinds.GetValueOrDefault(header.Kind);
-        _kinds[header.Kind] = (records + 1, bytes + header.RecordLength);
+        // The tools have one name for both.
+        RecordKind kind = header.Kind == RecordKind.SessionCommand ? RecordKind.Command : header.Kind;
+        (ulong records, long bytes) = _kinds.GetValueOrDefault(kind);
+        _kinds[kind] = (records + 1, bytes + header.RecordLength);
         if (_terms.Count == 0 || _terms[^1].Term != header.Term)
             _terms.Add((header.Term, header.Index, 0));
         _terms[^1] = _terms[^1] with { Records = _terms[^1].Records + 1 };

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
+using Chorus.Logger.Tools;
 using Chorus.Raft;
 using Chorus.Tests.Log;
 
@@ -33,6 +34,17 @@ public sealed class StatAndDiffTests : IDisposable
         Assert.Equal((0, ""), (text.Code, text.Error));
         Assert.Contains("rate          1.0 records/s", text.Output, StringComparison.Ordinal);
         Assert.Contains("last          301, term 2, 2023-11-14T22:18:21.0", text.Output, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Commands_with_and_without_a_session_are_one_kind_and_a_log_does_not_begin_in_1970()
+    {
+        var statistics = new LogStatistics();
+        statistics.Add(default(RecordHeader) with { Kind = RecordKind.Command });
+        statistics.Add(default(RecordHeader) with { Kind = RecordKind.SessionCommand, TimeMicros = 7 });
+
+        Assert.Equal(2ul, Assert.Single(statistics.Kinds).Records);
+        Assert.Equal(7, statistics.First.TimeMicros);
     }
 
     [Fact]
