@@ -16,6 +16,18 @@ public sealed class FormattedVolumeTests
     }
 
     [Fact]
+    public void A_new_node_accepts_an_empty_volume_for_its_messages()
+    {
+        using var data = new TemporaryDirectory();
+        Directory.CreateDirectory(Path.Combine(data.Path, "topics", "lost+found"));
+        File.WriteAllText(Path.Combine(data.Path, "topics", "foreign"), "");
+        Assert.Throws<NodeDirectoryException>(() => NodeDirectory.Open(data.Path, "a"));
+
+        File.Delete(Path.Combine(data.Path, "topics", "foreign"));
+        NodeDirectory.Open(data.Path, "a").Dispose();
+    }
+
+    [Fact]
     public void A_node_does_not_start_beside_a_restore_that_was_interrupted()
     {
         using var volume = new TemporaryDirectory();

@@ -146,9 +146,11 @@ internal sealed class NodeDirectory : IDisposable
             return;
         if (storage.List().Any(IsOfNode))
             throw LogDamage.File(storage, IdentityName, "it is missing, although the node's other files exist");
+        // A volume for messages may be mounted before the first start.
+        bool IsMounted(string name) => name == "topics" && EmptyFolder.Is(Path.Combine(storage.Location, name));
         string? foreign = storage.List().FirstOrDefault(name => name is not (IdentityTempName or LockName or PidName))
             ?? Directory.EnumerateDirectories(storage.Location).Select(Path.GetFileName)
-                .FirstOrDefault(name => name != EventFolderName && !EmptyFolder.IsOfVolume(name));
+                .FirstOrDefault(name => name != EventFolderName && !EmptyFolder.IsOfVolume(name) && !IsMounted(name!));
         if (foreign is not null)
             throw new NodeDirectoryException(
                 $"{storage.Location} is not a Chorus data directory: it holds '{foreign}' and no file '{IdentityName}'",
