@@ -19,8 +19,7 @@ internal static class MatrixText
     {
         (int Number, string[] Cells)[] rows =
         [
-            .. text.Split('\n').Select((line, i) => (
-                i + 1, line.Split('#')[0].Trim().Split(Between, StringSplitOptions.RemoveEmptyEntries)))
+            .. text.Split('\n').Select((line, i) => (i + 1, CellsOf(line.Split('#')[0].Trim())))
                 .Where(row => row.Item2.Length > 0),
         ];
         string expected = string.Join(" or ", sizes);
@@ -51,4 +50,9 @@ internal static class MatrixText
             : throw ChorusException.Usage(
                 $"{place}: '{text}' is not a number from 0 to {max.ToString(CultureInfo.InvariantCulture)}",
                 max == 1 ? "Use 0 to deliver all messages and 1 to drop all" : "Write a delay in milliseconds");
+
+    // A spreadsheet separates its cells with semicolons where the comma is the decimal mark.
+    private static string[] CellsOf(string line) =>
+        (line.TrimEnd(';').Contains(';') ? line.Replace(',', '.').Replace(';', ' ') : line.TrimEnd(';'))
+            .Split(Between, StringSplitOptions.RemoveEmptyEntries);
 }

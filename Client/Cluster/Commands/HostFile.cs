@@ -7,6 +7,7 @@ namespace Chorus.Client.Cluster;
 /// <summary>Reads a list of machines: on each line a destination for ssh, then optionally an address.</summary>
 internal static partial class HostFile
 {
+    private const int TitleLinesMax = 2;
     private const string Form = "Write one machine on each line: HOST or USER@HOST, then its address if that differs";
 
     /// <summary>Reads the file that a flag names, relative to a folder.</summary>
@@ -31,9 +32,12 @@ internal static partial class HostFile
                where fields.Length > 0 && !IsGroup(content)
                select (line.Index + 1, content, fields),
         ];
-        if (lines.Length > 0 && Header().IsMatch(string.Join(' ', lines[0].Fields)))
-            lines = lines[1..];
-        else if (lines is [var only] && IsList(only.Text, only.Fields))
+        int header = lines.Take(TitleLinesMax + 1).ToList()
+            .FindIndex(line => Header().IsMatch(string.Join(' ', line.Fields)));
+        foreach ((int number, string title, _) in lines.Take(header))
+            warn($"{name}:{number}: ignoring '{title}' above the names of the columns");
+        lines = lines[(header + 1)..];
+        if (header < 0 && lines is [var only] && IsList(only.Text, only.Fields))
             throw ChorusException.Usage($"{name}:{only.Number}: '{only.Text}' may be several machines", Form);
         if (lines.Length == 0)
             throw ChorusException.Usage($"{name} lists no machines", Form);

@@ -10,6 +10,12 @@ public sealed class MatrixTextTests
         [0, 0.5, 1, 0], MatrixText.Parse("0 0.5 # node0\n\n1\t0\n", "m", [2], 1));
 
     [Theory]
+    [InlineData("0;0,5\r\n1;0\r\n")]
+    [InlineData("0,0.5;\n1,0;")]
+    public void Semicolons_separate_cells_or_end_rows(string text) =>
+        Assert.Equal([0, 0.5, 1, 0], MatrixText.Parse(text, "m", [2], 1));
+
+    [Theory]
     [InlineData("0 1", "m has 1 row, the cluster has 2 or 3 members")]
     [InlineData("0 1\n0", "m, line 2: 1 number, but the matrix has 2 rows")]
     [InlineData("0 1\n0 x", "m, line 2: 'x' is not a number from 0 to 1")]

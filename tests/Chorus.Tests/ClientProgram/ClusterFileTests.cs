@@ -38,6 +38,13 @@ public sealed class ClusterFileTests : IDisposable
         Assert.Empty(_notes);
     }
 
+    [Fact]
+    public void The_title_of_a_spreadsheet_is_no_machine()
+    {
+        Assert.Equal([new("a", "a")], HostFile.Parse("Production,\n,\nHost,Address\na,\n", "hosts", _notes.Add));
+        Assert.Contains("hosts:1: ignoring 'Production,'", Assert.Single(_notes));
+    }
+
     [Theory]
     [InlineData("ssh://me@a:2222", "a")]
     [InlineData("me@fd00::1", "fd00::1")]
