@@ -11,7 +11,8 @@ internal sealed record ArchiveDoubt(string Code, string Cause)
     public static ArchiveDoubt Starting { get; } =
         new("starting", "this Logger is starting, and has not heard from its cluster yet");
 
-    public static ArchiveDoubt CutOff { get; } = new("cut_off", "this Logger is cut off from its cluster");
+    public static ArchiveDoubt CutOff { get; } =
+        new("cut_off", "this Logger is cut off from its cluster, or cannot write to its disk");
 
     public static ArchiveDoubt Diverged { get; } = new("diverged", ReadResult.DivergedLogger);
 

@@ -5,7 +5,7 @@ import { problemBox } from "./page.js";
 
 const CAUSES = {
   starting: "has not heard from its cluster yet",
-  cut_off: "is cut off from its cluster",
+  cut_off: "is cut off from its cluster or cannot write to its disk",
   other_shards: "does not record all shards",
   diverged: "has a log that contradicts its cluster's",
 };
