@@ -19,21 +19,25 @@ namespace Chorus.Common.Store;
 /// </remarks>
 internal sealed class VersionSwitch(ReplicaContext replica, TopicState state)
 {
-    private readonly byte _foundingVersion = ClusterIds.FoundingVersionOf(replica.Options.ClusterId);
+    private byte _version = ClusterIds.FoundingVersionOf(replica.Options.ClusterId);
     private (Term Term, LogIndex Index) _appended;
     private bool _hasGotCommand;
     private bool _hasLoggedWait;
 
     /// <summary>The version by which the next command will be applied, or the older one of an upgraded cluster.
     /// </summary>
-    public byte Enabled => IsBehind && IsNew ? _foundingVersion : state.EnabledVersion;
+    public byte Enabled => IsBehind && IsNew && !IsHeldUp ? _version : state.EnabledVersion;
 
     /// <summary>Whether all writes wait for a moment, until the log is applied up to the switch.</summary>
     public bool HoldsWrites => IsBehind && (!IsCurrent || IsSwitching);
 
     private bool IsBehind => state.EnabledVersion < CommandVersions.Automatic;
 
-    private bool IsNew => _foundingVersion > CommandVersions.Automatic;
+    private bool IsNewest => state.EnabledVersion >= CommandVersions.Newest;
+
+    private bool IsNew => _version > CommandVersions.Automatic;
+
+    private bool IsHeldUp => replica.Survey.Check(_version, out _, out _) == Code.Refused;
 
     private bool IsCurrent => replica.Applier.AppliedTerm == replica.Node.Term;
 
@@ -46,21 +50,26 @@ internal sealed class VersionSwitch(ReplicaContext replica, TopicState state)
     /// <returns>False if the write is refused.</returns>
     public bool TrySwitchFor(in ReplyTarget target, ReadOnlySpan<byte> bytes)
     {
+        if (!IsNewest && KvCommandView.OperationOf(bytes) == Operation.EnableVersion)
+            replica.Survey.AskAgain(new StoreCommand(bytes).View.Delta);
         if (!IsBehind || HoldsWrites)
             return true;
         var command = new StoreCommand(bytes);
         if (command is { Operation: Operation.EnableVersion, View.Delta: >= CommandVersions.Automatic })
             return true;
+        // A Client of the previous release names no version before it joins a shard.
+        if (command.Operation == Operation.ShardChange && IsJoin(command))
+            _version = CommandVersions.Automatic;
         _hasGotCommand = true;
         if (TrySwitch() || (command.Part is StorePart.Keys or StorePart.None && !command.IsTransaction))
             return true;
         // A full disk has a better explanation, which this gives.
         if (!replica.Proposals.HasRoom(target, RecordHeader.SizeBytes + bytes.Length))
             return false;
-        if (replica.Survey.Check(_foundingVersion, out string cause, out string cure) == Code.Ok)
+        if (replica.Survey.Check(_version, out string cause, out string cure) == Code.Ok)
             (cause, cure) = ("the leader cannot write at the moment", Responder.TryLater);
         return Refuse(
-            target, Code.Overloaded, $"the cluster must first switch to command version {_foundingVersion}: {cause}",
+            target, Code.Overloaded, $"the cluster must first switch to command version {_version}: {cause}",
             cure);
     }
 
@@ -72,7 +81,7 @@ internal sealed class VersionSwitch(ReplicaContext replica, TopicState state)
         if (version <= state.EnabledVersion)
             return true;
         if (KvCommandView.OperationOf(command) == Operation.EnableVersion)
-            return (IsBehind && version <= _foundingVersion) || AdmitsSwitch(target, version);
+            return (IsBehind && version <= _version) || AdmitsSwitch(target, version);
         if (!isCurrent)
             return Refuse(target, Code.Overloaded, "the new leader has not applied the log yet", Responder.TryLater);
         return Refuse(
@@ -84,23 +93,27 @@ internal sealed class VersionSwitch(ReplicaContext replica, TopicState state)
     /// <returns>Whether it has appended a command.</returns>
     public bool Work() => IsBehind && !HoldsWrites && (_hasGotCommand || !IsNew) && TrySwitch();
 
+    private static bool IsJoin(in StoreCommand change) =>
+        KvCommand.Parser.ParseOrNull(change.Bytes) is { } command
+        && ShardStep.Parser.ParseOrNull(command.Shard.Span) is { Kind: ShardStep.Types.Kind.Join };
+
     // Neither a Logger nor a replica that is down holds this switch up, since it ends no promised way back.
     private bool TrySwitch()
     {
         RaftNode node = replica.Node;
         if (node.Role != Role.Leader || !node.TransferTarget.IsNone)
             return false;
-        Code code = replica.Survey.Check(_foundingVersion, out string cause, out string cure);
+        Code code = replica.Survey.Check(_version, out string cause, out string cure);
         if (code == Code.Refused && !_hasLoggedWait)
         {
             _hasLoggedWait = true;
-            replica.Logger.SwitchIsHeldUp(replica.Options.Id, _foundingVersion, cause, cure);
+            replica.Logger.SwitchIsHeldUp(replica.Options.Id, _version, cause, cure);
         }
-        byte[] command = CommandVersions.Enable(_foundingVersion);
+        byte[] command = CommandVersions.Enable(_version);
         if (code != Code.Ok || !replica.Log.HasRoom(RecordHeader.SizeBytes + command.Length))
             return false;
         LogIndex index =
-            replica.Proposals.Append(RecordKind.Command, replica.Time.NowMicros, command, _foundingVersion);
+            replica.Proposals.Append(RecordKind.Command, replica.Time.NowMicros, command, _version);
         _appended = (node.Term, index);
         return true;
     }

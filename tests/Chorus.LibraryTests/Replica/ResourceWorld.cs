@@ -134,6 +134,9 @@ internal sealed class ResourceWorld : IDisposable
 
         public Heard Heard { get; } = new();
 
+        /// <summary>Says at which command version the cluster begins.</summary>
+        public Guid ClusterId { get; set; }
+
         public Dictionary<ulong, Response> Answers { get; } = [];
 
         public RecordLog Log { get; private set; } = null!;
@@ -153,7 +156,7 @@ internal sealed class ResourceWorld : IDisposable
             {
                 Id = new NodeId(name),
                 Incarnation = 1,
-                ClusterId = Guid.Empty,
+                ClusterId = ClusterId,
                 PeerAddress = $"{name}:1",
                 ClientAddress = $"{name}:2",
                 Bootstrap = world._members,

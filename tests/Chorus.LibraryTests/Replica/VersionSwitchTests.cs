@@ -83,5 +83,43 @@ public sealed class VersionSwitchTests
         Assert.StartsWith($"{down.Name} does not answer", refusal.Message, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public void A_replica_that_has_just_been_upgraded_does_not_hold_up_the_switch()
+    {
+        using var world = new MessageWorld(3);
+        MemberSurvey last = world.Cluster.Followers[0].Replica.Context.Survey;
+        last.Unsupported = new UnsupportedCommands(CommandVersions.Newest, "too old", "Upgrade it");
+        world.Cluster.Run(6_000);
+        Assert.Equal(Code.Refused, AskUntilDecided(world, SwitchToNewest).Code);
+
+        last.Unsupported = null;
+
+        Assert.Equal(Code.Ok, AskUntilDecided(world, SwitchToNewest).Code);
+    }
+
+    [Fact]
+    public void A_new_cluster_with_an_older_replica_reports_its_true_version_and_can_switch_to_9()
+    {
+        Guid id = ClusterIds.Draw(CommandVersions.Newest);
+        using var world = new MessageWorld(3, prepare: node => node.ClusterId = id);
+        Node leader = world.Cluster.Leader;
+        world.Cluster.Followers[0].Replica.Context.Survey.Unsupported =
+            new UnsupportedCommands(CommandVersions.Newest, "too old", "Upgrade it");
+        world.Cluster.Run(6_000);
+        Assert.Equal(CommandVersions.AlwaysEnabled, VersionOf(leader));
+
+        var request = new Request { Write = ByteString.CopyFrom(CommandVersions.Enable(CommandVersions.Automatic)) };
+
+        Assert.Equal(Code.Ok, AskUntilDecided(world, request).Code);
+        Assert.Equal(Code.Ok, leader.Ask(Publish).Code);
+    }
+
+    private static Response AskUntilDecided(MessageWorld world, Request request)
+    {
+        Response response = null!;
+        world.RunUntil(() => (response = world.Cluster.Leader.Ask(request)).Code != Code.Overloaded);
+        return response;
+    }
+
     private static uint VersionOf(Node node) => node.Status().EnabledCommandVersion;
 }

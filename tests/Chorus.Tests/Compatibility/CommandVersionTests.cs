@@ -142,6 +142,17 @@ public sealed class CommandVersionTests : IDisposable
     }
 
     [Fact]
+    public async Task A_join_that_names_no_version_leaves_the_store_its_way_back()
+    {
+        using var shard = new RunningReplica("b", Path.Combine(_folder.Path, "b"));
+        await using ChorusClient client = Connect(shard);
+
+        await client.WriteAsync(ShardCommand.Encode(new ShardStep { Kind = ShardStep.Types.Kind.Join }));
+
+        Assert.Equal(CommandVersions.Automatic, (await shard.StatusAsync())!.EnabledCommandVersion);
+    }
+
+    [Fact]
     public async Task A_cluster_with_a_newer_version_joins_only_after_the_store_has_switched()
     {
         using var home = new RunningReplica("a", Path.Combine(_folder.Path, "a"));

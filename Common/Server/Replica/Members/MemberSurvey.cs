@@ -30,6 +30,7 @@ internal sealed class MemberSurvey(
     private const long RepeatMicrosMin = 5_000;
 
     private readonly Dictionary<NodeId, Said> _said = [];
+    private readonly HashSet<NodeId> _askedAgain = [];
     private readonly HashSet<NodeId> _differing = [];
     private Term _term;
     private long _nextMicros;
@@ -107,6 +108,21 @@ internal sealed class MemberSurvey(
             forwarding.Ask(
                 member.Id, PeerMessageType.ForwardedRequest, new Request { Status = question }.ToByteArray(),
                 answer => Take(member, answered, answer));
+        }
+    }
+
+    /// <summary>
+    /// Before each attempt at an operator's switch. A member may have been upgraded since it said that it lacks the
+    /// version, so that answer is forgotten, and the next one counts for one refusal.
+    /// </summary>
+    public void AskAgain(long version)
+    {
+        foreach (NodeId member in _said.Keys.Where(member => _said[member].CommandVersion < version).ToArray())
+        {
+            if (_askedAgain.Remove(member))
+                continue;
+            _askedAgain.Add(member);
+            _said.Remove(member);
         }
     }
 
