@@ -17,6 +17,7 @@ internal sealed class FetchResponder(
 
     private readonly KafkaPort _port = call.Connection.Port;
     private readonly FetchHistory _history = call.Connection.State(() => new FetchHistory(recent));
+    private readonly OffsetResets _resets = call.Connection.State<OffsetResets>();
     private readonly Queue<FetchSlot> _unread = [];
     private int _bytesMax;
     private int _bytesLeft;
@@ -112,6 +113,8 @@ internal sealed class FetchResponder(
             ReadResult start = await _port.Store.Open(topic.Name).FindFirstAsync(topic.Id, slot.Partition, call.Closed)
                 .ConfigureAwait(false);
             first = start.GapEnd ?? throw start.ToException();
+            if (first > (ulong)slot.Offset)
+                _resets.Note(topic, slot.Partition, first);
         }
         if (first > (ulong)slot.Offset)
             return;

@@ -13,6 +13,7 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
 
     public async Task<ListOffsetsResponse> AnswerAsync(ListOffsetsRequest request, KafkaCall call)
     {
+        OffsetResets resets = call.Connection.State<OffsetResets>();
         FoundTopic[] found = await KafkaTopics
             .ForEachOnceAsync(request.Topics.Select(one => one.Name), name => FindTopicAsync(request, call, name))
             .ConfigureAwait(false);
@@ -22,7 +23,7 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
         {
             async Task<ListOffsetsResponse.Partition> AnswerOnceAsync(ListOffsetsRequest.Partition partition) =>
                 seen.Add((asked.Name, partition.PartitionIndex))
-                    ? await AnswerAsync(call, topic, partition).ConfigureAwait(false)
+                    ? await AnswerAsync(call, resets, topic, partition).ConfigureAwait(false)
                     : new(partition.PartitionIndex, KafkaError.InvalidRequest);
 
             List<ListOffsetsResponse.Partition> partitions = [];
@@ -88,7 +89,7 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
         KafkaTopics.ForEachOnceAsync(names, name => topics.FindAsync(call, name));
 
     private async ValueTask<ListOffsetsResponse.Partition> AnswerAsync(
-        KafkaCall call, FoundTopic found, ListOffsetsRequest.Partition asked)
+        KafkaCall call, OffsetResets resets, FoundTopic found, ListOffsetsRequest.Partition asked)
     {
         int partition = asked.PartitionIndex;
         if (found.ErrorOf(partition) is not KafkaError.None and var error)
@@ -101,7 +102,10 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
             return new(partition, KafkaError.LeaderNotAvailable);
         try
         {
-            Place place = await FindAsync(call, found.Info!, partition, asked.Timestamp).ConfigureAwait(false);
+            Place place =
+                asked.Timestamp == ListOffsetsRequest.Earliest && resets.TryTake(found.Info!, partition, out ulong next)
+                    ? new((long)next, -1)
+                    : await FindAsync(call, found.Info!, partition, asked.Timestamp).ConfigureAwait(false);
             int epoch = place == Nowhere ? KafkaEpochs.None : topics.EpochOf(found.Info!);
             return new(partition, KafkaError.None, place.TimeMs, place.Offset, epoch);
         }

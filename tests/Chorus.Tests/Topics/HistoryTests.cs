@@ -448,6 +448,26 @@ public sealed class HistoryTests : IDisposable
     }
 
     [Fact]
+    public async Task Without_the_flag_a_group_whose_offset_is_lost_goes_on_with_the_loggers_first_message()
+    {
+        await StartAsync();
+        await Topic.CreateAsync(new TopicOptions { Bytes = 4 << 20 });
+        await PublishAsync(0, [.. "abc".Select(letter => new string(letter, 900_000))]);
+        using (IConsumer<string?, string?> consumer = Clients.Consumer(("group.id", "billing")))
+            consumer.Commit([new TopicPartitionOffset(First, 0)]);
+        await Topic.TrimAsync(TopicPosition.At(2));
+        _logger = new RunningLogger(new LoggerHostOptions { Clusters = [_log0], KeepBytes = 2 << 20 });
+        Waiting.Poll(
+            () => _logger.View.DescribeTopic(Name)?.Partitions[0] is { First: 1, End: 3 }, "the first file is gone");
+
+        using IConsumer<string?, string?> member =
+            Clients.Consumer(("group.id", "billing"), ("auto.offset.reset", "earliest"));
+        member.Subscribe(Name);
+
+        Assert.Equal("b", ValuesOf(member, 1));
+    }
+
+    [Fact]
     public async Task Without_the_flag_only_a_plain_reader_that_accepts_gaps_passes_a_silent_logger()
     {
         await StartAsync();
