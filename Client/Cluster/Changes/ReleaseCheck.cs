@@ -34,6 +34,10 @@ internal static partial class ReleaseCheck
         }
     }
 
+    /// <summary>Whether programs that print this for <c>-version</c> are of an earlier release than this one.</summary>
+    public static bool IsEarlier(string said) =>
+        ReleaseOf(said) is { } release && release < ReleaseOf(ProgramVersion.Text);
+
     private static Version? ReleaseOf(string text) =>
         Release().Match(text) is { Success: true } match ? Version.Parse(match.Value) : null;
 

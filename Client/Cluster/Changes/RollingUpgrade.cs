@@ -16,6 +16,8 @@ internal sealed class RollingUpgrade(Launcher launcher)
     private const string Cure = "No further server was stopped. Fix that and repeat the upgrade, or go back by "
         + "upgrading to the previous programs, image or flags";
 
+    private const string TrustClock = "trust-clock";
+
     private readonly List<string> _notUpgraded = [];
 
     private LaunchContext Context => launcher.Context;
@@ -31,7 +33,7 @@ internal sealed class RollingUpgrade(Launcher launcher)
         await using var launcher = new Launcher(context, await kubernetes.DiscoverAsync(place).ConfigureAwait(false));
         var upgrade = new RollingUpgrade(launcher);
         await upgrade.CheckAsync().ConfigureAwait(false);
-        return await upgrade.RunAsync().ConfigureAwait(false);
+        return await upgrade.RunAsync(switchesVersion: true).ConfigureAwait(false);
     }
 
     /// <summary>Checks and stores a changed plan, and restarts all servers with it. Needs exclusive access.</summary>
@@ -49,17 +51,20 @@ internal sealed class RollingUpgrade(Launcher launcher)
             LoggerEnvironment = request.LoggerEnvironment,
         };
         await Target.CheckAsync(rollout).ConfigureAwait(false);
+        bool installsOwnRelease = (request.Image ?? request.Manifests) is not null;
         if (Target is MachineTarget machines)
         {
             string version = await machines.AskVersionAsync(rollout.Plan, Plan.Nodes.First()).ConfigureAwait(false);
             await ReleaseCheck.RunAsync(launcher, version).ConfigureAwait(false);
+            installsOwnRelease = !ReleaseCheck.IsEarlier(version);
         }
 
         launcher.WarnOfIdleServers();
         await Target.InstallAsync(rollout).ConfigureAwait(false);
         launcher.Store(rollout.Plan with { IsAbandoned = false });
-        IReadOnlyList<RestartedProcess> restarted = await RunAsync().ConfigureAwait(false);
+        IReadOnlyList<RestartedProcess> restarted = await RunAsync(installsOwnRelease).ConfigureAwait(false);
         launcher.Store(launcher.Plan with { HasFormed = true });
+        await DropTrustInClockAsync().ConfigureAwait(false);
         // A server that was left out may still run the old programs.
         ClusterHost?[] busy = [.. launcher.Plan.Servers.Except(Plan.Servers).Select(server => server.Host)];
         await Target.EndUpgradeAsync(Plan.Where(server => !busy.Contains(server.Host))).ConfigureAwait(false);
@@ -70,6 +75,18 @@ internal sealed class RollingUpgrade(Launcher launcher)
                 "Restart each of those with the same programs, one after the other");
         }
         return restarted;
+    }
+
+    // The flag is meant for one start. At a later one, a clock with a wrong year would delete keys.
+    private async Task DropTrustInClockAsync()
+    {
+        if (!FlagList.Has(Plan.Flags, TrustClock))
+            return;
+        ClusterPlan settled = launcher.Plan with { Flags = FlagList.Without(Plan.Flags, [TrustClock]) };
+        await Target.InstallAsync(new Rollout(RolloutKind.Upgrade, launcher.Plan, settled, [.. Plan.Processes]))
+            .ConfigureAwait(false);
+        launcher.Store(settled);
+        Context.Report($"the next start is without -{TrustClock}");
     }
 
     private void ConfirmLosses(UpgradeRequest request, ClusterPlan wanted)
@@ -107,7 +124,7 @@ internal sealed class RollingUpgrade(Launcher launcher)
     }
 
     // Returns the processes in the order of their restarts.
-    private async Task<IReadOnlyList<RestartedProcess>> RunAsync()
+    private async Task<IReadOnlyList<RestartedProcess>> RunAsync(bool switchesVersion)
     {
         // What is down already goes first and at once: a majority may depend on it, as after a failed upgrade.
         IReadOnlyList<Observation> seen = await Target.FindAsync(Plan).ConfigureAwait(false);
@@ -116,7 +133,7 @@ internal sealed class RollingUpgrade(Launcher launcher)
             await RestartAsync(process, ", which does not run").ConfigureAwait(false);
         Dictionary<int, GroupStatus> last = [];
         int[] groups = [.. Plan.Nodes.Select(node => node.Group).Distinct()];
-        foreach (int group in groups)
+        foreach (int group in switchesVersion ? groups : [])
             await SwitchVersionAsync(group).ConfigureAwait(false);
         foreach (int group in groups)
         {
