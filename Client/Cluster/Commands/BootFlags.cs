@@ -17,7 +17,8 @@ internal sealed class BootFlags
         "programs", "FOLDER", "where the server programs are (default: beside Client, or on the PATH)");
     private readonly FlagOption<string?> _groups = Flag.Text(
         "groups", "G", "start a sharded store of G groups with N nodes each (default 1: not sharded)");
-    private readonly FlagOption<string?> _loggers = Flag.Text("loggers", "N", "also start N Loggers (default 0)");
+    private readonly FlagOption<string?> _loggers =
+        Flag.Text("loggers", "N", "also start N Loggers (default 0; 1 to inherit from a folder)");
     private readonly FlagOption<string?> _loggerVariables = LoggerVariables.NewFlag();
     private readonly FlagOption<string?> _port = Flag.Text(
         "port", "PORT", "client port of node0; the other ports lie between it and PORT + 8000, the console at "

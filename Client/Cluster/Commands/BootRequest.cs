@@ -91,7 +91,8 @@ internal sealed record BootRequest(int Count)
             Manifests = Manifests ?? "",
             Components = Components ?? [],
         };
-        plan = plan.WithNewGroup(Count, Hosts).WithFirst(Loggers ?? (IsUp ? 1 : 0), ServerProcess.Logger(0));
+        int loggers = Loggers ?? (IsUp || Restore?.OldLogger is not null ? 1 : 0);
+        plan = plan.WithNewGroup(Count, Hosts).WithFirst(loggers, ServerProcess.Logger(0));
         while (plan.Groups.Count < Groups)
             plan = plan.WithNewGroup(Count, []).WithLoggersApart() with { HasGroupsFromBoot = true };
         plan = Restore?.Complete(plan) ?? plan;

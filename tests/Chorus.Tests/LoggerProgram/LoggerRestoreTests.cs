@@ -330,8 +330,8 @@ public sealed class LoggerRestoreTests : IDisposable
     {
         await RecordFilesAsync(1);
         BootRestore restore = new BootRestore("log0", Cluster: null, To: null).Locate(_program.Folder);
-        ClusterPlan plan = new BootRequest(1) { Loggers = 2, Restore = restore }.NewPlan();
-        ClusterPlan withoutLogger = new BootRequest(1) { Restore = restore }.NewPlan();
+        ClusterPlan plan = new BootRequest(1) { Restore = restore }.NewPlan();
+        ClusterPlan withoutLogger = new BootRequest(1) { Loggers = 0, Restore = restore }.NewPlan();
 
         Assert.Equal(["-history"], plan.Flags);
         Assert.Equal(ServerProcess.Logger(0), restore.HeirIn(plan));
