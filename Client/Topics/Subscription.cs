@@ -106,7 +106,7 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic, Me
     {
         if (Filter is not null)
             return TopicPosition.Last(count);
-        // Without a filter the flag counts offsets, and asks no Logger. Scripts for earlier releases rely on both.
+        // Without a filter the flag counts offsets, and asks no Logger.
         TopicInfo found = await reading.FindAsync(!StopsAtEnd, topics.Stop).ConfigureAwait(false);
         long[] ends = [.. found.Partitions.Select(partition => (long)partition.End)];
         long[] offsets = [.. found.Partitions.Select(one => Math.Max((long)one.First, (long)one.End - count))];

@@ -31,8 +31,8 @@ internal sealed class TopicCommands(CommandContext context)
 
     private readonly FlagOption<TopicCompression?> _compression = Flag.Value<TopicCompression?>(
         "compression", "KIND",
-        "producer: keep what Kafka's producers have compressed; zstd: compress all messages; or none. Needs command "
-            + "version 5 (a new topic then: producer)",
+        "producer: keep what Kafka's producers have compressed; zstd: compress all messages; or none "
+            + "(a new topic: producer)",
         text => TopicWords.Compression(text), null, null).WithoutVariable();
 
     private readonly FlagOption<bool> _compact = Flag.Switch(

@@ -4,10 +4,8 @@ namespace Chorus.Common.Messaging;
 /// <param name="Role">The role.</param>
 /// <param name="Prefixes">The keys that the owner may use; none: all.</param>
 /// <remarks>
-/// A file holds both in one value, as in <c>writer prefix=app/</c>. Version 0.2.0 cannot read that value and so refuses
-/// the key, where it would ignore a line of its own and grant all keys. <see cref="Consumed"/> adds rights, so it has a
-/// line of its own: 0.8.0 ignores that and grants less. A running server that cannot read the role of a key keeps the
-/// previous one, which may be wider.
+/// A file holds both in one value, as in <c>writer prefix=app/</c>. <see cref="Consumed"/> has a line of its own.
+/// A running server that cannot read the role of a key keeps the previous one, which may be wider.
 /// </remarks>
 internal sealed record Grant(KeyRole Role, IReadOnlyList<string> Prefixes)
 {

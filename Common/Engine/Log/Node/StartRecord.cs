@@ -10,9 +10,9 @@ namespace Chorus.Common.Log;
 /// </summary>
 /// <remarks>
 /// It stands in the unused part of each slot of <see cref="HardStateFile"/>, so it is written atomically with the hard
-/// state and needs no free space. Versions up to 0.2.0 ignore that part and clear it when they write, so a history that
-/// they did not continue is never taken for a complete one. Little-endian: crc32c u32 of the rest, bytes of the history
-/// u16, number of peers u16, number of the hard state u64, the history, then key u64 and a start for each peer.
+/// state and needs no free space. It is empty in a file of 0.2.0 or earlier. Little-endian: crc32c u32 of the rest,
+/// bytes of the history u16, number of peers u16, number of the hard state u64, the history, then key u64 and a start
+/// for each peer.
 /// </remarks>
 /// <param name="History">An encoded <see cref="StartHistory"/>.</param>
 /// <param name="Heard">At most <see cref="HeardMax"/> peers.</param>

@@ -10,7 +10,7 @@ namespace Chorus.Common.KeyValue;
 /// message was written just before the pause or just after it, so those messages count as written at the jump.
 /// </remarks>
 /// <param name="Stored">The jumps that leaders have announced.</param>
-/// <param name="Seen">The last jump that this process has seen, because a leader of 0.8.0 announces none.</param>
+/// <param name="Seen">The last jump that this process has seen, which may not have been announced yet.</param>
 internal readonly record struct PauseGrace(PauseJumps Stored, TimeJump Seen)
 {
     // NTP clients ask for the time at least every 35 minutes by default.

@@ -24,12 +24,6 @@ internal sealed class TopicState
         Transactions = new TransactionTable(this);
     }
 
-    /// <summary>
-    /// Whether the rules of version 4 are adopted: the oldest extent of each partition does not count against the size
-    /// limit, so that <c>Apply</c> never removes too much. Leaders trim the excess.
-    /// </summary>
-    public bool KeepsOldestExtents => _rules is not null;
-
     /// <summary>The settings of a topic that names none.</summary>
     public static TopicSettings Defaults => new() { Partitions = 1, AgeMs = 0, Bytes = 0, UntilConsumed = false };
 
