@@ -93,7 +93,7 @@ internal sealed class CommandWords
             return;
         Error ??= ChorusException.Usage(
             $"it is not clear whether '{shared}' is meant for the program that is to be run",
-            "Write -- before the program's name: all that follows is then the program's");
+            "Write -- before the program's name, and Client's own flags before the --");
     }
 
     private void AddFlags(Command command)

@@ -86,8 +86,8 @@ internal sealed class GrantPush
         {
             throw ChorusException.Failed(
                 "not_pushed", $"not all servers have the current grants: {string.Join("; ", problems)}",
-                "The other servers have them. These may still admit a revoked caller, so fix that and repeat the "
-                    + "command");
+                "The other servers have them. These may refuse a new caller or admit a revoked one, so fix that and "
+                    + "repeat the command");
         }
     }
 
