@@ -87,8 +87,9 @@ public sealed class MessageStreamTests
         Assert.InRange(second.Stream.ReceivedBytes - before, 0, 10_000);
     }
 
+    // This log has no files, so the record that it does not lack is one that it has cut.
     [Theory]
-    [InlineData(7, false)]
+    [InlineData(0, false)]
     [InlineData(8, true)]
     public void A_quiet_log_stands_still_only_if_it_lacks_the_record_of_a_chunk(ulong index, bool isStopped)
     {

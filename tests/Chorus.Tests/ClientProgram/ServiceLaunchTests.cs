@@ -159,7 +159,9 @@ public sealed class ServiceLaunchTests : IDisposable
     public void The_last_node_that_an_application_knows_is_not_removed()
     {
         Assert.Equal(0, Run("admit till -role writer"));
-        ClusterPlan grown = ServerPlacement.With(_plan, ServerProcess.Node(1), new("beta", "127.0.0.83"));
+        // Only a single machine may have a loopback address, so the Logger must not stay on the first.
+        ClusterPlan grown = ServerPlacement.With(_plan, ServerProcess.Node(1), new("beta", "127.0.0.83"))
+            .Without(ServerProcess.Logger(0));
         _folder.Write(grown.WithStanding(ServerProcess.Node(1), ServerStanding.Member));
 
         int code = Run("remove 0");
