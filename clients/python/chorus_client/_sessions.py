@@ -1,8 +1,8 @@
 """HTTP for the asyncio client. Only this module needs aiohttp."""
 
 import asyncio
-import io
 import errno
+import io
 import ssl
 import sys
 from collections.abc import AsyncGenerator
