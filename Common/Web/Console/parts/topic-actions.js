@@ -150,10 +150,10 @@ export function trimTopic(page, topic, onDone) {
       return { text: `${text} Loggers and backups keep their copies.${timers}`, losesData: true };
     },
     async run() {
-      if (removed === 0) return "Nothing was removed.";
       const path = `${topicPath(topic.topic)}/trim`;
       const { dropped_jobs: jobs } = await change("POST", path, planned, sameTopic(topic.id));
       onDone();
+      if (removed === 0) return "Nothing was removed.";
       return jobs > 0 ? `Trimmed the topic, with ${count(jobs, "unfinished job")}.` : "Trimmed the topic.";
     },
   });
