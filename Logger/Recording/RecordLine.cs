@@ -1,4 +1,5 @@
 using System.Globalization;
+using Chorus.Common.Feed;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Logger.Tools;
@@ -13,7 +14,7 @@ internal static class RecordLine
     private const int ValueWidth = 64;
 
     /// <summary>Makes the line, without its end.</summary>
-    public static string Of(in RecordHeader header, ReadOnlySpan<byte> payload)
+    public static string Of(in RecordHeader header, ReadOnlySpan<byte> payload, LoggedOutcome outcome)
     {
         string head = $"{header.Index} {header.Term} {ToolText.Time(header.TimeMicros)}";
         switch (header.Kind)
@@ -29,8 +30,8 @@ internal static class RecordLine
                 when CommandPayload.TryRead(header.Kind, payload, out ReadOnlySpan<byte> bytes)
                     && KvCommandView.TryRead(bytes, out KvCommandView command):
                 if (command.Operation == KvCommand.Types.Operation.Edit)
-                    return $"{head} command edit {CommandText.StepsOf(bytes, KeyWidth)}";
-                head = $"{head} command {CommandText.NameOf(command.Operation)} "
+                    return $"{head} {KindOf(outcome)} edit {CommandText.StepsOf(bytes, KeyWidth)}";
+                head = $"{head} {KindOf(outcome)} {CommandText.NameOf(command.Operation)} "
                     + ToolText.OneLine(command.Key, KeyWidth);
                 if (command.Operation == KvCommand.Types.Operation.Increment)
                     return $"{head} {CommandText.DeltaOf(command)}";
@@ -61,6 +62,13 @@ internal static class RecordLine
         return blank > 0
             && ulong.TryParse(line[..blank], NumberStyles.None, CultureInfo.InvariantCulture, out index);
     }
+
+    private static string KindOf(LoggedOutcome outcome) => outcome switch
+    {
+        LoggedOutcome.Refused => "refused",
+        LoggedOutcome.Unknown => "uncertain",
+        _ => "command",
+    };
 
     private static string Bytes(ReadOnlySpan<byte> bytes) =>
         string.Create(CultureInfo.InvariantCulture, $"{bytes.Length} {ToolText.OneLine(bytes, ValueWidth)}");

@@ -1,3 +1,4 @@
+using Chorus.Common.Feed;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Raft;
@@ -20,6 +21,7 @@ internal sealed class TextRecord(RecordedLog record, ILogger logger, long? keepB
     // Retention removes whole files, so a small limit needs small files.
     private readonly long _fileBytes = Math.Min(FileBytesMax, keepBytes / 4 ?? FileBytesMax);
     private readonly LogReader _reader = new(record.Storage);
+    private readonly OutcomeSearch _outcomes = new(record.Storage);
     private readonly TextFolder _files = new(Path.Combine(record.Folder, "text"), record.Id);
     private Serilog.Core.Logger? _output;
     private NotedStream? _stream;
@@ -59,6 +61,7 @@ internal sealed class TextRecord(RecordedLog record, ILogger logger, long? keepB
     {
         Close();
         _reader.Dispose();
+        _outcomes.Dispose();
     }
 
     private bool TryWriteBatch(LogExtent extent)
@@ -75,9 +78,16 @@ internal sealed class TextRecord(RecordedLog record, ILogger logger, long? keepB
             expected++;
         }
         var walk = new RecordReader(records, first, verify: false);
+        bool isWaiting = false;
         while (walk.Read())
         {
-            _output!.Information("{Line:l}", RecordLine.Of(walk.Header, walk.Payload));
+            LoggedOutcome outcome = _outcomes.Find(extent, walk.Header, walk.Payload);
+            if (outcome == LoggedOutcome.Pending)
+            {
+                (until, isWaiting) = (walk.Header.Index, true);
+                break;
+            }
+            _output!.Information("{Line:l}", RecordLine.Of(walk.Header, walk.Payload, outcome));
             expected++;
         }
         _stream.Write();
@@ -98,7 +108,7 @@ internal sealed class TextRecord(RecordedLog record, ILogger logger, long? keepB
         if (_isFailing)
             logger.TextGoesOn(record.Id);
         _isFailing = false;
-        return true;
+        return !isWaiting;
     }
 
     private void Trim()

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text.Json;
+using Chorus.Common.Feed;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
@@ -25,8 +26,11 @@ internal sealed class AppliedLogTool(ToolContext context, string path, Cancellat
         using var printer = new RecordPrinter(context.Output, table, commit: null);
         while (Next(reader) && reader.Header.Index <= to)
         {
-            if (reader.Header.Index >= from && filter.Accepts(reader.Header, reader.Payload))
-                printer.Print(reader.Header, reader.Payload);
+            if (reader.Header.Index < from || !filter.Accepts(reader.Header, reader.Payload))
+                continue;
+            // This file has only commands, and none of the records that tell their outcomes.
+            bool isConditional = OutcomeSearch.IsConditional(reader.Header.Kind, reader.Payload);
+            printer.Print(reader.Header, reader.Payload, isConditional ? LoggedOutcome.Unknown : LoggedOutcome.None);
         }
         ThrowIfAny(reader.Coverage().Holes.Where(hole => hole.First <= to && hole.Last >= from));
     }

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Text;
 using Chorus.Common.Backup;
+using Chorus.Common.Feed;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
@@ -27,8 +28,9 @@ internal sealed class DumpCommand(ToolContext context)
     public Command Create()
     {
         var command = new Command(
-            "dump", "Prints records, one per line. Binary data is in base64. Entries that a replica does not know to "
-                + "be committed are marked: a leader may still replace them.")
+            "dump", "Prints records, one per line. Binary data is in base64. Writes of keys that were refused are "
+                + "marked. So are entries that a replica does not know to be committed: a leader may still replace "
+                + "them.")
         {
             _folder, _from, _to, _kind, _key, ToolFlags.StreamFormat,
         };
@@ -74,12 +76,13 @@ internal sealed class DumpCommand(ToolContext context)
         using var reader = new LogReader(folder.Storage);
         RecordTable? table = asTable ? new RecordTable(extent.Limit.Index, folder.Commit, context.Width) : null;
         using var printer = new RecordPrinter(context.Output, table, folder.Commit);
+        using var outcomes = new OutcomeSearch(folder.Storage);
         var walk = new LogWalk(reader, extent, from, last.Next);
         while (walk.Read())
         {
             ToolReading.CheckStop(walk.Header.Index, stop);
             if (filter.Accepts(walk.Header, walk.Payload))
-                printer.Print(walk.Header, walk.Payload);
+                printer.Print(walk.Header, walk.Payload, OutcomeOf(walk, extent, outcomes));
         }
         ToolReading.CheckComplete(walk, folder);
         if (to > last)
@@ -87,6 +90,19 @@ internal sealed class DumpCommand(ToolContext context)
         if (start is { Index: null } && from > extent.Limit.Index)
             context.Error.WriteLine($"note: all records are older than {start.Text}. A time without a zone is UTC");
         return ExitCodes.Ok;
+    }
+
+    // The records before a damage are still printed, and the walk reports the damage when it gets there.
+    private static LoggedOutcome OutcomeOf(in LogWalk walk, LogExtent extent, OutcomeSearch outcomes)
+    {
+        try
+        {
+            return outcomes.Find(extent, walk.Header, walk.Payload);
+        }
+        catch (LogCorruptionException)
+        {
+            return LoggedOutcome.Unknown;
+        }
     }
 
     private static void CheckRange(LogFolder folder, LogIndex from, LogIndex to)
@@ -126,9 +142,18 @@ internal sealed class RecordFilter(RecordKind? kind, string? keyPrefix)
             return false;
         return _prefix is null
             || (CommandPayload.TryRead(header.Kind, content, out ReadOnlySpan<byte> payload)
-                && KvCommandView.TryRead(payload, out KvCommandView command)
-                && command.Key.StartsWith(_prefix))
+                && KvCommandView.TryRead(payload, out _) && NamesPrefix(payload))
             || TopicStepText.Read(header.Kind, content)?.Any(
                 step => step.Topic.StartsWith(keyPrefix!, StringComparison.Ordinal)) == true;
+    }
+
+    private bool NamesPrefix(ReadOnlySpan<byte> command)
+    {
+        for (var steps = new KvEditReader(command); steps.Read();)
+        {
+            if (steps.Step.Key.StartsWith(_prefix))
+                return true;
+        }
+        return false;
     }
 }

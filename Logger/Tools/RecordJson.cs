@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text.Encodings.Web;
 using System.Text.Json;
+using Chorus.Common.Feed;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
@@ -18,8 +19,10 @@ internal static class RecordJson
     /// <param name="header">Header of the record.</param>
     /// <param name="payload">Its payload.</param>
     /// <param name="commit">Last index known to be committed; null: it is not known.</param>
+    /// <param name="outcome">What came of it, if it is a conditional write.</param>
     public static void Write(
-        Utf8JsonWriter json, in RecordHeader header, ReadOnlySpan<byte> payload, LogIndex? commit)
+        Utf8JsonWriter json, in RecordHeader header, ReadOnlySpan<byte> payload, LogIndex? commit,
+        LoggedOutcome outcome = LoggedOutcome.None)
     {
         json.WriteStartObject();
         json.WriteNumber("index", header.Index.Value);
@@ -31,6 +34,8 @@ internal static class RecordJson
         json.WriteNumber("bytes", header.RecordLength);
         if (commit is { } known)
             json.WriteBoolean("known_committed", header.Index <= known);
+        if (outcome != LoggedOutcome.None)
+            json.WriteString("outcome", NameOf(outcome));
         WritePayload(json, header.Kind, payload);
         if (TopicStepText.Read(header.Kind, payload) is { } steps)
             TopicStepText.Write(json, steps);
@@ -38,6 +43,13 @@ internal static class RecordJson
             json.WriteNumber("version", version);
         json.WriteEndObject();
     }
+
+    private static string NameOf(LoggedOutcome outcome) => outcome switch
+    {
+        LoggedOutcome.Applied => "applied",
+        LoggedOutcome.Refused => "refused",
+        _ => "unknown",
+    };
 
     private static void WritePayload(Utf8JsonWriter json, RecordKind kind, ReadOnlySpan<byte> payload)
     {

@@ -1,5 +1,6 @@
 using System.Text;
 using System.Text.Json;
+using Chorus.Common.Feed;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
@@ -26,14 +27,14 @@ internal sealed class RecordPrinter : IDisposable
             _output.Write(Encoding.UTF8.GetBytes(table.Head + "\n"));
     }
 
-    public void Print(in RecordHeader header, ReadOnlySpan<byte> payload)
+    public void Print(in RecordHeader header, ReadOnlySpan<byte> payload, LoggedOutcome outcome)
     {
         if (_table is not null)
         {
-            _output.Write(Encoding.UTF8.GetBytes(_table.Row(header, payload) + "\n"));
+            _output.Write(Encoding.UTF8.GetBytes(_table.Row(header, payload, outcome) + "\n"));
             return;
         }
-        RecordJson.Write(_json, header, payload, _commit);
+        RecordJson.Write(_json, header, payload, _commit, outcome);
         _json.Flush();
         _json.Reset();
         _output.WriteByte((byte)'\n');

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Chorus.Common.Feed;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
@@ -22,12 +23,14 @@ internal sealed class RecordTable(LogIndex last, LogIndex? commit, int width)
     public string Head => Line("INDEX", "TERM", "TIME", "KIND", "BYTES") + "  CONTENT";
 
     /// <summary>A record.</summary>
-    public string Row(in RecordHeader header, ReadOnlySpan<byte> payload)
+    public string Row(in RecordHeader header, ReadOnlySpan<byte> payload, LoggedOutcome outcome = LoggedOutcome.None)
     {
         string line = Line(
             header.Index.ToString(), header.Term.ToString(), ToolText.Time(header.TimeMicros),
             ToolFlags.NameOf(header.Kind), header.RecordLength.ToString(CultureInfo.InvariantCulture));
         string mark = commit is { } known && header.Index > known ? "(uncommitted?) " : "";
+        if (outcome is not (LoggedOutcome.None or LoggedOutcome.Applied))
+            mark += outcome == LoggedOutcome.Refused ? "(refused) " : "(outcome unknown) ";
         if (ShardStepText.VersionOf(header, payload) is { } version)
             mark += string.Create(CultureInfo.InvariantCulture, $"(version {version}) ");
         int left = Math.Clamp(width - line.Length - 2 - mark.Length, ValueWidthMin, ValueWidthMax);

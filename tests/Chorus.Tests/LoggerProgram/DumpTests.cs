@@ -1,8 +1,11 @@
 using System.Text.Json;
+using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
+using Chorus.Common.Protocol;
 using Chorus.Raft;
 using Chorus.Tests.Log;
+using Google.Protobuf;
 
 namespace Chorus.Tests.LoggerProgram;
 
@@ -19,6 +22,35 @@ public sealed class DumpTests : IDisposable
         ToolRun run = ToolRun.Of("dump", _directory.Path, "-from", "2030-01-31T12:00:00Z");
         Assert.Equal((0, ""), (run.Code, run.Output));
         Assert.Contains("all records are older than 2030-01-31T12:00:00Z", run.Error, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_conditional_write_is_printed_with_its_outcome_under_each_of_its_keys()
+    {
+        byte[] transfer = KvClient.EncodeEdits(
+        [
+            new KeyEdit("acct/ann"u8.ToArray()) { Value = "1"u8.ToArray(), Presence = KvPresence.Present },
+            new KeyEdit("acct/bob"u8.ToArray()) { Value = "2"u8.ToArray() },
+        ]);
+        var told = new CommandOutcomes
+        {
+            From = 1,
+            Until = 4,
+            Outcomes = { new CommandOutcome { Index = 1, Applied = true }, new CommandOutcome { Index = 2 } },
+        };
+        using (var driver = new LogDriver(new PosixStorage(_directory.Path), LogTestOptions.Small))
+        {
+            for (int i = 0; i < 4; i++)
+                driver.Log.Append(new Term(1), RecordKind.Command, 1, transfer);
+            driver.Log.Append(new Term(1), RecordKind.NoOp, 1, told.ToByteArray());
+            Assert.True(driver.Settle());
+        }
+
+        ToolRun run = ToolRun.Of("dump", _directory.Path, "-key", "acct/bob");
+        Assert.Equal(
+            ["applied", "refused", "unknown", "unknown"],
+            run.Lines.Select(line => line.GetProperty("outcome").GetString()));
+        Assert.Contains("(refused) edit", ToolRun.Of("dump", _directory.Path, "-to", "2", "-o", "table").Output);
     }
 
     [Fact]
