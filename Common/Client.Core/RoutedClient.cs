@@ -55,8 +55,8 @@ internal sealed class RoutedClient : ICommandClient, IHasClientContext
     /// <inheritdoc/>
     public ValueTask<ClientResult> WriteAsync(ReadOnlyMemory<byte> command, CancellationToken cancellation = default) =>
         IsSharded
-            ? Prepared.WriteAsync(command, cancellation)
-            : _gate.WriteAsync(null, command, Unrouted(null, cancellation));
+            ? Prepared.WriteAsync(PortCaller.AddName(command), cancellation)
+            : _gate.WriteAsync(null, PortCaller.AddName(command), Unrouted(null, cancellation));
 
     /// <inheritdoc/>
     public ValueTask<ClientResult> ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation = default) =>

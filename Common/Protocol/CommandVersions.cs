@@ -70,6 +70,9 @@ internal static class CommandVersions
     /// <summary>New topics have no limits, and nothing is forgotten or given up early.</summary>
     public const byte SafeDefaults = 10;
 
+    /// <summary>The leader vouches for <see cref="KvCommand.Writer"/>. Only records have this version for it.</summary>
+    public const byte Writers = 10;
+
     /// <summary>The highest that this program knows.</summary>
     public const byte Newest = 10;
 

@@ -229,7 +229,10 @@ internal readonly ref struct StoreCommand
             || rest.Length <= keyBytes)
             return default;
         var field = new WireReader(rest[keyBytes..]);
-        if (!field.Read() || !field.IsDelimited || keyBytes + field.Position != rest.Length)
+        if (!field.Read() || !field.IsDelimited)
+            return default;
+        int end = keyBytes + field.Position;
+        if (end != rest.Length && !WriterName.IsField(rest[end..]))
             return default;
         key = rest[..keyBytes];
         last = field.Bytes;

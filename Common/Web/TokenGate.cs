@@ -1,5 +1,6 @@
 using System.Text;
 using System.Text.Json.Nodes;
+using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
@@ -91,6 +92,8 @@ internal static class TokenGate
     {
         using CancellationTokenRegistration end =
             revoked.UnsafeRegister(static context => ((HttpContext)context!).Abort(), context);
+        Principal? caller = CallerOf(context);
+        PortCaller.Set(() => caller);
         await next(context).ConfigureAwait(false);
     }
 

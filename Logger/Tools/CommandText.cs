@@ -1,4 +1,5 @@
 using System.Globalization;
+using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
 using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
@@ -8,6 +9,12 @@ namespace Chorus.Logger.Tools;
 /// <summary>What the tools call the operations of the key-value state.</summary>
 internal static class CommandText
 {
+    /// <summary>Who wrote the command of a record; null if it has none, or the log does not say.</summary>
+    public static string? WriterOf(in RecordHeader header, ReadOnlySpan<byte> payload) =>
+        CommandPayload.TryRead(header.Kind, payload, out ReadOnlySpan<byte> command)
+            ? WriterName.Of(header.CommandVersion, command)
+            : null;
+
     /// <summary>The name of an operation.</summary>
     public static string NameOf(Operation operation) => operation switch
     {

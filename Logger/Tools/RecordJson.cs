@@ -34,6 +34,8 @@ internal static class RecordJson
         json.WriteNumber("bytes", header.RecordLength);
         if (commit is { } known)
             json.WriteBoolean("known_committed", header.Index <= known);
+        if (CommandText.WriterOf(header, payload) is { } writer)
+            json.WriteString("writer", writer);
         if (outcome != LoggedOutcome.None)
             json.WriteString("outcome", NameOf(outcome));
         WritePayload(json, header.Kind, payload);

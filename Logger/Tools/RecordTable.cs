@@ -1,5 +1,6 @@
 using System.Globalization;
 using Chorus.Common.Feed;
+using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
@@ -31,6 +32,8 @@ internal sealed class RecordTable(LogIndex last, LogIndex? commit, int width)
         string mark = commit is { } known && header.Index > known ? "(uncommitted?) " : "";
         if (outcome is not (LoggedOutcome.None or LoggedOutcome.Applied))
             mark += outcome == LoggedOutcome.Refused ? "(refused) " : "(outcome unknown) ";
+        if (CommandText.WriterOf(header, payload) is { } writer)
+            mark += writer[0] == '(' ? $"{writer} " : $"(by {CommandErrors.Printable(writer)}) ";
         if (ShardStepText.VersionOf(header, payload) is { } version)
             mark += string.Create(CultureInfo.InvariantCulture, $"(version {version}) ");
         int left = Math.Clamp(width - line.Length - 2 - mark.Length, ValueWidthMin, ValueWidthMax);

@@ -124,6 +124,8 @@ internal sealed class WatchOutput(Terminal terminal, Answer answer, KeyText text
             json["delta"] = change.Delta;
         else if (!change.IsDelete && change.Edit != KvEdit.Touch)
             text.Add(json, "value", change.Value.Span);
+        if (change.Writer is { } writer)
+            json["writer"] = writer;
         if (change.Flags != 0)
             json["flags"] = change.Flags;
         if (change.Expires is { } expires)

@@ -39,6 +39,7 @@ internal static class ChangesCodec
         command.Term = first.Term;
         command.TimeMicros = (first.Time - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond;
         command.Version = first.Index;
+        command.Writer = first.Writer ?? "";
         command.OutcomeUnknown = !record.IsCertain;
         return command;
     }
@@ -90,6 +91,7 @@ internal static class ChangesCodec
         {
             Edit = key.HasEdit ? key.Edit : null,
             Flags = key.Flags,
+            Writer = command.Writer.Length > 0 ? command.Writer : null,
             Expires = key.ExpiresMs == 0 ? null : DateTimeOffset.FromUnixTimeMilliseconds(key.ExpiresMs),
         };
     }

@@ -46,6 +46,12 @@ public sealed record KeyChange(
     /// <summary>When the value expires; null: never. Its removal is reported as a separate change.</summary>
     public DateTimeOffset? Expires { get; init; }
 
+    /// <summary>
+    /// The name of the CURVE key or token that wrote it, or <c>(expiry)</c>. Null without authentication, and for writes
+    /// before command version 10.
+    /// </summary>
+    public string? Writer { get; init; }
+
     /// <summary>Whether the same command has changed another key, which comes next.</summary>
     public bool HasMore { get; init; }
 
@@ -65,14 +71,15 @@ public sealed record KeyChange(
         Guid clusterId, in RecordHeader header, ReadOnlySpan<byte> bytes, in KvCommandView command, FeedCursor before)
     {
         ulong version = new StoreCommand(bytes).Route.VersionAt(header.Index.Value);
+        string? writer = WriterName.Of(header.CommandVersion, bytes);
         if (command.Operation != KvCommand.Types.Operation.Edit)
-            return [Of(clusterId, header, version, command)];
+            return [Of(clusterId, header, version, command, writer)];
         List<KeyChange> all = [];
         var steps = new KvEditReader(bytes);
         while (steps.Read())
         {
             if (steps.Step.Edit != KvEdit.Check)
-                all.Add(Of(clusterId, header, version, steps.Step) with { Step = steps.Number });
+                all.Add(Of(clusterId, header, version, steps.Step) with { Step = steps.Number, Writer = writer });
         }
         for (int i = 0; i < all.Count - 1; i++)
             all[i] = all[i] with { Cursor = before, HasMore = true };
@@ -84,13 +91,19 @@ public sealed record KeyChange(
     /// <param name="header">Header of its record.</param>
     /// <param name="version">The version of the write.</param>
     /// <param name="command">The command.</param>
-    private static KeyChange Of(Guid clusterId, in RecordHeader header, ulong version, in KvCommandView command) => new(
-        version, header.Term.Value, TimeOf(header.TimeMicros), command.Operation, command.Key.ToArray(),
-        command.HasValue ? command.Value.ToArray() : default, command.Delta)
+    /// <param name="writer">Who wrote it.</param>
+    private static KeyChange Of(
+        Guid clusterId, in RecordHeader header, ulong version, in KvCommandView command, string? writer)
     {
-        Cursor = FeedCursor.Behind(clusterId, header),
-        Behind = FeedCursor.Behind(clusterId, header),
-    };
+        return new KeyChange(
+            version, header.Term.Value, TimeOf(header.TimeMicros), command.Operation, command.Key.ToArray(),
+            command.HasValue ? command.Value.ToArray() : default, command.Delta)
+        {
+            Cursor = FeedCursor.Behind(clusterId, header),
+            Behind = FeedCursor.Behind(clusterId, header),
+            Writer = writer,
+        };
+    }
 
     /// <summary>An increment with what it has left behind.</summary>
     internal KeyChange WithSum(long sum)

@@ -29,6 +29,9 @@ internal sealed class MemcachedGuard : IDisposable
     /// <summary>Whether the connection has sent a valid token.</summary>
     public bool IsAuthenticated => _token is not null;
 
+    /// <summary>The owner of that token.</summary>
+    public Principal? Caller => _token?.Caller;
+
     /// <summary>Whether a command may run. If not, it has been answered, and its value skipped.</summary>
     public async ValueTask<bool> AdmitsAsync(string command, Words words)
     {

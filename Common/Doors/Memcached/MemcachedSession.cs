@@ -99,6 +99,7 @@ internal sealed class MemcachedSession
     public async Task RunAsync()
     {
         using MemcachedGuard? guard = _guard = _tokens is null ? null : new MemcachedGuard(this, _tokens);
+        PortCaller.Set(() => guard?.Caller);
         Func<ReadOnlyMemory<byte>, int> lengthMax = LengthMaxOf;
         while (!IsOver && await _connection.ReadLineAsync(lengthMax).ConfigureAwait(false) is { } line)
         {

@@ -64,6 +64,8 @@ internal readonly record struct WatchEvent(string Name, ReadOnlyMemory<byte> Key
                 KeyJson.Write(json, "value", change.Value.Span);
             json.WriteNumber("index", change.Index);
             json.WriteString("time", KeyJson.TimeOf(change.Time));
+            if (change.Writer is { } writer)
+                json.WriteString("writer", writer);
             if (change.Flags != 0)
                 json.WriteNumber("flags", change.Flags);
             if (change.Expires is { } expires)

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Net;
 using System.Net.Sockets;
+using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
@@ -125,6 +126,7 @@ internal sealed class KafkaConnection : IDisposable
     /// <summary>Serves the connection to its end.</summary>
     public async Task RunAsync()
     {
+        PortCaller.Set(() => Caller);
         try
         {
             while (await ReadSizeAsync().ConfigureAwait(false) is { } size)

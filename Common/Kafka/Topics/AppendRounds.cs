@@ -36,7 +36,8 @@ internal sealed class AppendRounds(ICommandClient store, TimeProvider time) : IC
     {
         if (command.Length >= LargeBytes)
             return WriteLargeAsync(command, cancellation);
-        var waiting = new Command(command, cancellation);
+        // Another connection may send the round.
+        var waiting = new Command(PortCaller.AddName(command), cancellation);
         List<Command>? round = null;
         lock (_lock)
         {

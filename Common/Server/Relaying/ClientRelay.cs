@@ -109,10 +109,15 @@ internal sealed class ClientRelay(
         {
             _requestsInRound++;
             ReadOnlySpan<byte> request = reader.Bytes;
+            ReadOnlySpan<byte> relayed = guard.ToRelay(connection.Caller, request);
             RelayCaller caller = RelayReplies.Take(connection, RelayFormat.IdOf(request));
             if ((guard.CheckRelayed(connection, request) ?? RefuseWatch(request)) is { } denial)
             {
                 _replies.Fail(caller, Code.BadRequest, denial.Message, denial.Cure, RefusalReason.Denied);
+            }
+            else if (relayed.IsEmpty && !request.IsEmpty)
+            {
+                _replies.Fail(caller, Code.BadRequest, "the command is malformed", "See docs/wire-protocol.md");
             }
             else if (link is null)
             {
@@ -123,7 +128,7 @@ internal sealed class ClientRelay(
             {
                 _replies.Fail(caller, unproven.Code, unproven.Message, unproven.Cure);
             }
-            else if (request.Length > RequestBytesMax)
+            else if (relayed.Length > RequestBytesMax)
             {
                 _replies.Fail(caller, Code.TooLarge, $"a relayed request has at most {RequestBytesMax} bytes",
                     "Split the value");
@@ -134,8 +139,8 @@ internal sealed class ClientRelay(
             }
             else
             {
-                link.Add(caller, request, NowMs);
-                (count, bytes) = (count + 1, bytes + request.Length);
+                link.Add(caller, relayed, NowMs);
+                (count, bytes) = (count + 1, bytes + relayed.Length);
                 _relayedTotal++;
             }
         }

@@ -59,6 +59,9 @@ internal interface IReplicaExtension
     /// <summary>May complete a write that is about to be admitted; false: refused.</summary>
     bool TryPrepare(in ReplyTarget target, ref ReadOnlySpan<byte> command, byte version);
 
+    /// <summary>May add the name of its writer to a prepared write; returns the version for its record.</summary>
+    byte NameWriter(in ReplyTarget target, ref ReadOnlySpan<byte> command, byte version);
+
     /// <summary>Takes a read or a watch that the state machine does not answer.</summary>
     /// <param name="target">Who asks.</param>
     /// <param name="field">The field in <see cref="Request"/>.</param>

@@ -19,6 +19,7 @@ internal sealed class StoreExtension : IReplicaExtension
     private readonly TopicAdmission? _topicAdmission;
     private readonly PublishCompressor? _compressor;
     private readonly VersionSwitch? _versions;
+    private readonly WriterNaming? _writers;
     private readonly JobErrorQuota? _jobErrors;
     private readonly ClientWatchers? _watchers;
     private readonly ChangeReads? _changes;
@@ -64,6 +65,7 @@ internal sealed class StoreExtension : IReplicaExtension
         if (replica.Machine.Find<KafkaGroupMachine>() is { } groups)
             _kafkaSessions = new KafkaSessions(replica, groups);
         _versions = new VersionSwitch(replica, topics);
+        _writers = new WriterNaming(topics);
         _jobErrors = new JobErrorQuota(replica, topics);
         Topics = new TopicService(replica, topicPort, topics);
         if (_gate is not null)
@@ -141,6 +143,9 @@ internal sealed class StoreExtension : IReplicaExtension
             command = _gate.WithRoute(command);
         return true;
     }
+
+    public byte NameWriter(in ReplyTarget target, ref ReadOnlySpan<byte> command, byte version) =>
+        _writers?.AddName(target.Connection.Caller, ref command, version) ?? version;
 
     public bool TryServe(in ReplyTarget target, int field, ReadOnlySpan<byte> body)
     {

@@ -1,3 +1,4 @@
+using System.Buffers;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.State;
@@ -7,9 +8,38 @@ namespace Chorus.Common.Store;
 /// <summary>Checks the requests to a store, whose commands name their keys and topics.</summary>
 internal sealed class StoreGuard(AccessLog log) : RequestGuard(log)
 {
+    private readonly ArrayBufferWriter<byte> _relayed = new();
+    private readonly ArrayBufferWriter<byte> _name = new();
+
     /// <summary>The guard that fits a state machine.</summary>
     public static RequestGuard For(IStateMachine machine, AccessLog log) =>
         machine.Find<IKeyValueState>() is null ? new RequestGuard(log) : new StoreGuard(log);
+
+    /// <summary>Adds the caller's name to each write, since the leader believes the names that members send.</summary>
+    public override ReadOnlySpan<byte> ToRelay(Principal? caller, ReadOnlySpan<byte> request)
+    {
+        if (caller is null || caller.Has(Rights.Member))
+            return request;
+        _name.ResetWrittenCount();
+        WriterName.Write(_name, caller.Name);
+        _relayed.ResetWrittenCount();
+        int start = 0;
+        for (var fields = new WireReader(request); fields.Read(); start = fields.Position)
+        {
+            if (fields is not { Field: Request.WriteFieldNumber, IsDelimited: true })
+            {
+                _relayed.Write(request[start..fields.Position]);
+                continue;
+            }
+            if (!WriterName.TryFind(fields.Bytes, out _))
+                return default;
+            int length = fields.Bytes.Length + _name.WrittenCount;
+            _relayed.Advance(WireWriter.WriteDelimiter(_relayed.GetSpan(8), Request.WriteFieldNumber, length));
+            _relayed.Write(fields.Bytes);
+            _relayed.Write(_name.WrittenSpan);
+        }
+        return _relayed.WrittenSpan;
+    }
 
     /// <inheritdoc/>
     protected override Denial? Authorize(Principal caller, int field, ReadOnlySpan<byte> body, out Rights needed) =>

@@ -122,7 +122,10 @@ internal sealed class DuplicateFilter(
     /// <param name="envelope">Session and sequence, unchecked.</param>
     /// <param name="command">The command, which the state machine has found valid.</param>
     /// <param name="version">Its version, which all members know.</param>
-    public void Write(in ReplyTarget target, in SessionEnvelope envelope, ReadOnlySpan<byte> command, byte version)
+    /// <param name="recordVersion">The version for the header of its record.</param>
+    public void Write(
+        in ReplyTarget target, in SessionEnvelope envelope, ReadOnlySpan<byte> command, byte version,
+        byte recordVersion)
     {
         if (!envelope.IsValid)
         {
@@ -135,7 +138,7 @@ internal sealed class DuplicateFilter(
         switch (_table!.Find(envelope, time, out KeptAnswer kept))
         {
             case SessionVerdict.New:
-                Propose(target, envelope, command, version, time);
+                Propose(target, envelope, command, version, recordVersion, time);
                 return;
             case SessionVerdict.Repeated when kept.IsPending:
                 AskedAgain(kept.Index, target);
@@ -191,13 +194,14 @@ internal sealed class DuplicateFilter(
     private long NextTime() => clock.NowMicros;
 
     private void Propose(
-        in ReplyTarget target, in SessionEnvelope envelope, ReadOnlySpan<byte> command, byte version, long time)
+        in ReplyTarget target, in SessionEnvelope envelope, ReadOnlySpan<byte> command, byte version,
+        byte recordVersion, long time)
     {
         int length = SessionEnvelope.SizeBytes + command.Length;
         if (!proposals.TryAdmit(target, RecordHeader.SizeBytes + length, command, version))
             return;
         envelope.Encode(_envelope);
-        LogIndex index = proposals.Append(RecordKind.SessionCommand, time, command, version, _envelope);
+        LogIndex index = proposals.Append(RecordKind.SessionCommand, time, command, version, recordVersion, _envelope);
         proposals.Await(index, target);
         SessionVerdict verdict = _table!.Begin(envelope, index, time, out _);
         Check.That(verdict == SessionVerdict.New, "what was found new is new");

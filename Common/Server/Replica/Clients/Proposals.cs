@@ -54,13 +54,15 @@ internal sealed class Proposals(
     /// <param name="timeMicros">Its time.</param>
     /// <param name="body">The payload without its envelope; copied.</param>
     /// <param name="commandVersion">See <see cref="RecordHeader.CommandVersion"/>.</param>
+    /// <param name="recordVersion">A higher version for the header, if the command names its writer.</param>
     /// <param name="envelope">The encoded <see cref="SessionEnvelope"/> of a command in a session.</param>
     public LogIndex Append(
-        RecordKind kind, long timeMicros, ReadOnlySpan<byte> body, byte commandVersion = 0,
+        RecordKind kind, long timeMicros, ReadOnlySpan<byte> body, byte commandVersion = 0, byte recordVersion = 0,
         ReadOnlySpan<byte> envelope = default)
     {
         Check.That(node.TryPropose(1, out LogIndex index), "a leader takes proposals");
-        LogIndex appended = log.Append(node.Term, kind, commandVersion, timeMicros, body, envelope);
+        LogIndex appended =
+            log.Append(node.Term, kind, Math.Max(commandVersion, recordVersion), timeMicros, body, envelope);
         Check.That(appended == index, "the log and the core agree on the index of a command");
         counters.Proposals++;
         if (kind is not (RecordKind.Command or RecordKind.SessionCommand))

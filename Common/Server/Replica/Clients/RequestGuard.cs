@@ -46,6 +46,10 @@ internal class RequestGuard(AccessLog log)
         return null;
     }
 
+    /// <summary>A serialized <see cref="Request"/> as it is passed on for a caller.</summary>
+    /// <returns>Empty if it must not be passed on, because its command is malformed.</returns>
+    public virtual ReadOnlySpan<byte> ToRelay(Principal? caller, ReadOnlySpan<byte> request) => request;
+
     /// <summary>A serialized <see cref="Status"/>, as this caller may see it.</summary>
     public byte[] StatusFor(Principal? caller, byte[] status)
     {

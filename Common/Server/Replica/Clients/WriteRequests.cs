@@ -121,10 +121,16 @@ internal sealed class WriteRequests(ReplicaContext replica, IReplicaExtension ex
         }
         if (!extension.TryPrepare(target, ref command, version))
             return;
+        byte recordVersion = extension.NameWriter(target, ref command, version);
         if (envelope != default)
-            replica.Filter.Write(target, envelope, command, version);
+        {
+            replica.Filter.Write(target, envelope, command, version, recordVersion);
+        }
         else if (_proposals.TryAdmit(target, RecordHeader.SizeBytes + command.Length, command, version))
-            _proposals.Await(_proposals.Append(RecordKind.Command, replica.Time.NowMicros, command, version), target);
+        {
+            long time = replica.Time.NowMicros;
+            _proposals.Await(_proposals.Append(RecordKind.Command, time, command, version, recordVersion), target);
+        }
     }
 
     private bool IsValid(in ReplyTarget target, ReadOnlySpan<byte> command, out byte version)
