@@ -13,6 +13,7 @@ internal enum AnswerForm
 {
     Table,
     Json,
+    Csv,
 }
 
 /// <summary>Prints answers and failures, for people or as one line of JSON each.</summary>
@@ -25,12 +26,23 @@ internal sealed class Answer(Terminal terminal, bool json)
 
     public bool IsJson => json;
 
+    /// <summary>Whether rows are printed as CSV. Failures are then told as for people.</summary>
+    public bool IsCsv { get; init; }
+
     /// <summary>Reads <c>-o</c>.</summary>
     public static AnswerForm ParseForm(string text) => text switch
     {
         "table" => AnswerForm.Table,
         "json" => AnswerForm.Json,
         _ => throw ChorusException.Usage($"-o: unknown format '{text}'", "Use table or json."),
+    };
+
+    /// <summary>The same for a command that prints rows.</summary>
+    public static AnswerForm ParseRowForm(string text) => text switch
+    {
+        "table" or "json" => ParseForm(text),
+        "csv" => AnswerForm.Csv,
+        _ => throw ChorusException.Usage($"-o: unknown format '{text}'", "Use table, json or csv."),
     };
 
     /// <summary>Prints an answer to standard output.</summary>

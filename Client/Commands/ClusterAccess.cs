@@ -66,6 +66,9 @@ internal sealed record ClusterAccess : IAsyncDisposable
     /// <summary>Sends the requests of topics.</summary>
     public TopicRequests Topics => field ??= new TopicRequests(Routed ?? throw new NotSupportedException());
 
+    /// <summary>Answers questions about the past of keys.</summary>
+    public PastReader Past => field ??= new PastReader(new PastServers(Routed ?? throw new NotSupportedException()));
+
     /// <summary>Whether the store has shown that it is sharded.</summary>
     public Func<bool> IsSharded { get; init; } = () => false;
 
@@ -171,6 +174,19 @@ internal sealed record ClusterAccess : IAsyncDisposable
             return result;
         ClientResult begun = await EditAsync(new KeyEdit(key, KvEdit.Check)).ConfigureAwait(false);
         return begun.IsOk ? await Send(false, query).ConfigureAwait(false) : begun;
+    }
+
+    /// <summary>The keys with a prefix as they were at a moment.</summary>
+    public async Task<List<KvEntry>> ListAtAsync(byte[] prefix, Moment at)
+    {
+        try
+        {
+            return await Past.ListAsync(prefix, at, Stop).ConfigureAwait(false);
+        }
+        catch (ClientException refused)
+        {
+            throw Answer.Explain(refused.Result);
+        }
     }
 
     /// <summary>Listings and reads of several keys. Their failures are <see cref="ChorusException"/>s.</summary>

@@ -31,6 +31,11 @@ internal sealed record CommandContext(Terminal Terminal, ConnectCluster Connect)
         "o", "table|json", "output format, also for errors", Answer.ParseForm, AnswerForm.Table, "table")
         .WithVariableIf(text => text != "ndjson");
 
+    /// <summary>Takes the place of <see cref="Output"/> in <see cref="WithCsv"/>.</summary>
+    public FlagOption<AnswerForm> RowOutput { get; } = Flag.Value(
+        "o", "table|json|csv", "output format, also for errors", Answer.ParseRowForm, AnswerForm.Table, "table")
+        .WithVariableIf(text => text != "ndjson");
+
     public FlagOption<string?> Configuration { get; } = Flag.Path(
         "config", "FILE", $"configuration file (default: {DefaultFile}, if it exists)");
 
@@ -50,7 +55,19 @@ internal sealed record CommandContext(Terminal Terminal, ConnectCluster Connect)
     /// <summary>Flags of every command about the members of a cluster.</summary>
     public IEnumerable<Option> MemberFlags => [.. ClusterFlags, Group];
 
-    public Answer AnswerFor(ParseResult parsed) => new(Terminal, parsed.GetValue(Output) == AnswerForm.Json);
+    public Answer AnswerFor(ParseResult parsed)
+    {
+        bool printsRows = parsed.CommandResult.Command.Options.Contains(RowOutput);
+        AnswerForm form = parsed.GetValue(printsRows ? RowOutput : Output);
+        return new Answer(Terminal, form == AnswerForm.Json) { IsCsv = form == AnswerForm.Csv };
+    }
+
+    /// <summary>Lets the <c>-o</c> of a command also take <c>csv</c>.</summary>
+    public Command WithCsv(Command command)
+    {
+        command.Options[command.Options.IndexOf(Output)] = RowOutput;
+        return command;
+    }
 
     public KeyText KeyTextFor(ParseResult parsed) => new(parsed.GetValue(Hex));
 

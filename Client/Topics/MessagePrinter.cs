@@ -76,7 +76,7 @@ internal sealed class MessagePrinter(TopicOperations topics, long count = long.M
         message.Field(TopicMessage.ValueFieldNumber).GetValueOrDefault().Span;
 
     private bool BreaksLine(StoredMessage message) =>
-        !topics.Answer.IsJson && !topics.Text.IsHex && !topics.Terminal.IsOutputTerminal
+        !topics.Answer.IsJson && !topics.Answer.IsCsv && !topics.Text.IsHex && !topics.Terminal.IsOutputTerminal
         && ValueOf(message).Contains((byte)'\n');
 
     private async Task<bool> WriteAsync(string topic, List<StoredMessage> page)
@@ -86,6 +86,8 @@ internal sealed class MessagePrinter(TopicOperations topics, long count = long.M
         _lines.ResetWrittenCount();
         if (topics.Answer.IsJson)
             _json.Add(_lines, topic, page);
+        else if (topics.Answer.IsCsv)
+            MessageRows.Add(_lines, topic, page, withHead: _printed == 0);
         else
             page.ForEach(message => AddValue(topic, message));
         Task<bool> write = Task.Run(Write, CancellationToken.None);

@@ -3,6 +3,7 @@ using Chorus.Client.CommandLine;
 using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Topics;
 
@@ -20,6 +21,12 @@ internal sealed class SubscribeCommand(CommandContext context)
         "the first message; TIME is like 2030-01-31T12:00:00Z, @1896091200, or 10m for ten minutes ago (default: end; "
             + "start with -stop-at-end, and for a new consumer)",
         TopicCommandParts.PositionOf("-from"), null, null).WithoutVariable();
+
+    private readonly FlagOption<Moment?> _to = Flag.Value<Moment?>(
+        "to", "TIME", "stop before the first message of this time; implies -stop-at-end",
+        text => Moment.Parse(text) is { Time: not null } time ? time
+            : throw ChorusException.Usage($"-to: '{text}' is not a time", $"Write {TimeText.Forms}"),
+        null, null).WithoutVariable();
 
     private readonly FlagOption<int?> _last = Flag.Value<int?>(
         "last", "N", "begin with the newest N messages that the replicas have of each topic; with -match, with the "
@@ -53,25 +60,26 @@ internal sealed class SubscribeCommand(CommandContext context)
     private readonly FlagOption<bool> _skipGaps =
         Flag.Switch("skip-gaps", "warn about messages that are no longer kept, instead of failing").WithoutVariable();
 
-    public Command Create() => new Command(
+    public Command Create() => context.WithCsv(new Command(
         "subscribe", "Prints the values of a topic's messages, one per line, each partition in order; -o json adds "
-            + "offsets, keys, headers and times. It runs until Ctrl-C, unless -count or -stop-at-end ends it.")
+            + "offsets, keys, headers and times. It runs until Ctrl-C, unless -to, -count or -stop-at-end ends it.")
     {
         _topics,
     }
         .AlsoCalled("consume", "sub")
         .Does(
             context,
-            [context.Hex, _from, _last, _history, _count, _partition, _match, _consumer, _stopAtEnd, _skipGaps],
+            [context.Hex, _from, _to, _last, _history, _count, _partition, _match, _consumer, _stopAtEnd, _skipGaps],
             [
                 new("Client subscribe orders", "new messages"),
                 new("Client subscribe orders refunds -last 10", "ten of each, then new ones"),
                 new("Client subscribe orders -from start -stop-at-end -o json", "all that are kept"),
+                new("Client subscribe orders -from 2h -to 1h -o csv", "those of one hour, for a spreadsheet"),
                 new("Client subscribe sensors -match 'eu/*/heat' -match 'alarm/*'", "only some keys"),
                 new("Client subscribe inbox -match 'user/7/*' -last 20", "their last twenty, then new ones"),
                 new("Client subscribe orders -consumer billing", "continue where billing has stopped"),
             ],
-            RunAsync);
+            RunAsync));
 
     private KeyFilter? FilterOf(ParseResult parsed)
     {
@@ -99,6 +107,12 @@ internal sealed class SubscribeCommand(CommandContext context)
             throw ChorusException.Usage("-last cannot be used with -from or -consumer");
         if (parsed.GetValue(_history) is not null && parsed.GetValue(_last) is null)
             throw ChorusException.Usage("-history needs -last");
+        Moment? to = parsed.GetValue(_to);
+        bool hasOtherStart = parsed.GetValue(_last) is not null || parsed.GetValue(_consumer) is not null;
+        if (to is not null && (hasOtherStart || parsed.GetValue(_from) == TopicPosition.End))
+            throw ChorusException.Usage("-to cannot be used with -last, -consumer or -from end");
+        if (to?.TimeMicros < parsed.GetValue(_from)?.NotBeforeMicros)
+            throw ChorusException.Usage("-from is after -to", "Swap them");
         KeyFilter? filter = FilterOf(parsed);
         TopicClient[] all = [.. parsed.GetRequiredValue(_topics).Distinct().Select(topics.Topic)];
         using var end = CancellationTokenSource.CreateLinkedTokenSource(topics.Stop);
@@ -112,11 +126,12 @@ internal sealed class SubscribeCommand(CommandContext context)
             Task running = new Subscription(topics with { Stop = end.Token }, topic, printer)
             {
                 From = parsed.GetValue(_from),
+                To = to?.Time,
                 Last = parsed.GetValue(_last),
                 Partition = parsed.GetValue(_partition),
                 Filter = filter,
                 Consumer = parsed.GetValue(_consumer),
-                StopsAtEnd = parsed.GetValue(_stopAtEnd),
+                StopsAtEnd = parsed.GetValue(_stopAtEnd) || to is not null,
                 IsHistoryOptional = parsed.GetValue(_history) is not null,
                 SkipsGaps = parsed.GetValue(_skipGaps),
             }.RunAsync();

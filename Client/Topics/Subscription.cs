@@ -15,6 +15,9 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic, Me
     /// <summary>The first message; null for the default.</summary>
     public TopicPosition? From { get; init; }
 
+    /// <summary>See <see cref="ReadOptions.To"/>.</summary>
+    public DateTimeOffset? To { get; init; }
+
     /// <summary>How many of the newest messages come first; replaces <see cref="From"/>.</summary>
     public int? Last { get; init; }
 
@@ -89,7 +92,8 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic, Me
             topics.Warn("printing new messages; -from start also prints earlier ones");
         TopicPosition from = From ?? (StopsAtEnd ? TopicPosition.Beginning : TopicPosition.End);
         // Without a filter, -last asks no Logger anyway.
-        ReadOptions options = Options(new ReadOptions { IsHistoryOptional = IsHistoryOptional && Filter is not null });
+        ReadOptions options =
+            Options(new ReadOptions { IsHistoryOptional = IsHistoryOptional && Filter is not null, To = To });
         var reading = new TopicReading(topic.Requests, topic.Name, options) { Filter = Filter };
         if (Last is { } count)
             from = await FindLastAsync(reading, count).ConfigureAwait(false);

@@ -12,6 +12,7 @@ internal static class TopicErrors
     public static ChorusException Explain(ChorusClientException error) => error switch
     {
         ClientException failed => Answer.Explain(failed.Result),
+        PastException => Failures.Explain(error),
         TopicException refused => new ChorusException(
             refused.Error == TopicError.Unavailable ? ExitCodes.Unreachable : ExitCodes.Failed,
             JsonNamingPolicy.SnakeCaseLower.ConvertName(refused.Error.ToString()), error.Message,

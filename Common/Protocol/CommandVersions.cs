@@ -108,7 +108,7 @@ internal static class CommandVersions
         Operation.Get or Operation.Read or Operation.List or Operation.ReadMany => 0,
         Operation.ShardReport or Operation.ShardExport or Operation.TopicQuery or Operation.TopicFetch => 0,
         Operation.KafkaGroupQuery or Operation.KafkaHeartbeat or Operation.KafkaTransactionQuery => 0,
-        Operation.KafkaTransactionList or Operation.Changes => 0,
+        Operation.KafkaTransactionList or Operation.Changes or Operation.Past => 0,
         _ => null,
     };
 

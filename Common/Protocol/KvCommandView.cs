@@ -39,7 +39,8 @@ internal readonly ref struct KvCommandView
 
     /// <summary>Whether it can change something.</summary>
     public bool IsWrite => Operation is not (KvCommand.Types.Operation.Get or KvCommand.Types.Operation.Read
-        or KvCommand.Types.Operation.List or KvCommand.Types.Operation.ReadMany or KvCommand.Types.Operation.Changes);
+        or KvCommand.Types.Operation.List or KvCommand.Types.Operation.ReadMany or KvCommand.Types.Operation.Changes
+        or KvCommand.Types.Operation.Past);
 
     /// <summary>
     /// Whether what it leaves behind depends on what was there: then a log without the commands before it does not say

@@ -15,4 +15,8 @@ internal static class MarkerKeys
     /// <summary>Whether a listing or a watch of a prefix includes a key.</summary>
     public static bool IsShownUnder(this ReadOnlySpan<byte> key, ReadOnlySpan<byte> prefix) =>
         key.StartsWith(prefix) && (!key.StartsWith(Prefix) || prefix.StartsWith("_chorus"u8));
+
+    /// <summary>The same for a question that may be about exactly one key.</summary>
+    public static bool IsWanted(this ReadOnlySpan<byte> key, ReadOnlySpan<byte> prefix, bool isExact) =>
+        isExact ? key.SequenceEqual(prefix) : key.IsShownUnder(prefix);
 }

@@ -65,7 +65,7 @@ internal static class Permissions
         Operation.Get or Operation.Read or Operation.List or Operation.ReadMany => Rights.Read,
         Operation.Set or Operation.Delete or Operation.CompareAndSet or Operation.Increment or Operation.Edit =>
             Rights.Write,
-        Operation.Changes or Operation.TopicQuery or Operation.TopicFetch => Rights.Read,
+        Operation.Changes or Operation.Past or Operation.TopicQuery or Operation.TopicFetch => Rights.Read,
         Operation.TopicWrite => Rights.Write,
         Operation.KafkaGroupQuery or Operation.KafkaTransactionList => Rights.Read,
         // Kafka's port checks its callers, and sends these as a member.
@@ -102,7 +102,7 @@ internal static class Permissions
         ("GET" or "HEAD", "/console/{**file}") => Rights.None,
         ("GET" or "HEAD", "/" or "/events" or "/status" or "/metrics" or "/openapi.json" or "/access"
             or "/trend" or "/slots") => Rights.Status,
-        ("GET" or "HEAD", "/key/{**key}" or "/keys" or "/watch") or ("POST", "/keys") => Rights.Read,
+        ("GET" or "HEAD", "/key/{**key}" or "/keys" or "/watch" or "/history") or ("POST", "/keys") => Rights.Read,
         ("PUT" or "DELETE", "/key/{**key}") or ("POST", "/key") => Rights.Write,
         ("GET" or "HEAD", "/topics" or "/topic/{topic}" or "/topic/{topic}/messages" or "/topic/{topic}/offsets"
             or "/topic/{topic}/subscribers" or "/consumers" or "/topic/{topic}/consumer/{consumer}"

@@ -109,7 +109,7 @@ internal readonly ref struct StoreCommand
             Operation.Get or Operation.Set or Operation.Delete or Operation.CompareAndSet or Operation.Increment
                 or Operation.Read or Operation.ReadMany when !key.IsEmpty => StorePart.Keys,
             Operation.Edit when !key.IsEmpty && (isUsualEdit || KvEditView.IsSound(bytes)) => StorePart.Keys,
-            Operation.List or Operation.Changes when !fields.IsMalformed => StorePart.Keys,
+            Operation.List or Operation.Changes or Operation.Past when !fields.IsMalformed => StorePart.Keys,
             Operation.ShardChange or Operation.ShardStep or Operation.ShardReport or Operation.ShardExport =>
                 StorePart.Shards,
             Operation.TopicWrite or Operation.TopicQuery or Operation.TopicFetch => StorePart.Topics,

@@ -1,4 +1,5 @@
 using Chorus.Common.Log;
+using Chorus.Common.Past;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
 using Chorus.Common.Store;
@@ -89,6 +90,7 @@ internal sealed class TestProcess
                 Clients = _clients,
                 Fetch = _fetch,
                 View = _view,
+                Past = new PastPort(new PastLog(_storage, _view, () => "").Answer, new InlineDiskExecutor()),
                 Snapshots = new SnapshotPort
                 {
                     Store = store,

@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 using Chorus.Common.Metrics;
@@ -70,6 +71,7 @@ internal static class LoggerWeb
         };
         var pages = new ArchivePages(view);
         DataGuard data = port.Guard;
+        var past = new PastRoutes(new PastReader(new RecordedPastServers(view)), data.Budget);
         return OwnedWebServer.Start(
             port.Endpoint, tls, port.Tokens, origins, loggers,
             [
@@ -80,6 +82,8 @@ internal static class LoggerWeb
                 routes => PageRoutes.Map(routes, watch, stop),
                 routes => TopicReadRoute.Map(routes, port.Name, pages, data, stop),
                 routes => ArchiveRoutes.Map(routes, view, pages, data),
+                routes => routes.MapGetAndHead("/key/{**key}", data.Wrap(past.AnswerKeyAsync)),
+                routes => routes.MapGetAndHead("/history", data.Wrap(past.AnswerHistoryAsync)),
                 routes => AccessRoute.Map(routes, data, AccessRoute.Archive, () => false),
             ],
             watch, probe);

@@ -35,10 +35,11 @@ internal static class EntryJson
         if (entry.Flags > 0)
             json["flags"] = entry.Flags;
         if (entry.ExpiresMs > 0)
-        {
-            json["expires"] = DateTimeOffset.FromUnixTimeMilliseconds((long)entry.ExpiresMs).UtcDateTime
-                .ToString(TimeForm, CultureInfo.InvariantCulture);
-        }
+            json["expires"] = TextOf(DateTimeOffset.FromUnixTimeMilliseconds((long)entry.ExpiresMs));
         return json;
     }
+
+    /// <summary>An expiry as text.</summary>
+    public static string TextOf(DateTimeOffset time) =>
+        time.UtcDateTime.ToString(TimeForm, CultureInfo.InvariantCulture);
 }

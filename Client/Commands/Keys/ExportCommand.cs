@@ -1,5 +1,8 @@
+using System.Buffers;
 using System.CommandLine;
+using System.Text;
 using Chorus.Client.CommandLine;
+using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 
@@ -14,21 +17,27 @@ internal sealed class ExportCommand(CommandContext context)
     private readonly FlagOption<bool> _consistent = Flag.Switch(
         "consistent", "name the exported index of the log; refuses a sharded store, whose groups have none in common");
 
+    private readonly FlagOption<Moment?> _at =
+        PastFlags.When("at", $"the keys as they were then (default: now). {PastFlags.Forms}");
+
+    private readonly ArrayBufferWriter<byte> _row = new();
+
     public Command Create()
     {
         Argument<string?> prefix = CommandParts.Optional("PREFIX", "key prefix (default: all keys)");
-        return new Command(
+        return context.WithCsv(new Command(
             "export", "Prints keys and values as JSON, one per line, each key once and in order: key, value, version, "
                 + "flags, expires. Writes go on meanwhile, but the keys are printed as they were at one moment; in a "
                 + "sharded store, at one moment for each group. Topics are not exported; backup copies them.")
         {
             prefix,
         }
-            .WithFlags([.. context.ClusterFlags, .. context.Reads.All, _file, _consistent])
+            .WithFlags([.. context.ClusterFlags, .. context.Reads.All, _file, _consistent, _at])
             .WithExamples(
                 new("Client export > keys.ndjson", "all keys"),
-                new("Client export user/ -file users.ndjson", "all keys with this prefix"))
-            .Does((parsed, stop) => ExportAsync(parsed, parsed.GetValue(prefix) ?? "", stop));
+                new("Client export user/ -file users.ndjson", "all keys with this prefix"),
+                new("Client export acct/ -at 24h -o csv", "as they were yesterday, for a spreadsheet"))
+            .Does((parsed, stop) => ExportAsync(parsed, parsed.GetValue(prefix) ?? "", stop)));
     }
 
     private async Task<int> ExportAsync(ParseResult parsed, string prefix, CancellationToken stop)
@@ -42,25 +51,45 @@ internal sealed class ExportCommand(CommandContext context)
             NeedsOneIndex = needsOneIndex,
         };
         SnapshotExport? copy = null;
-        if (await listing.FillAsync().ConfigureAwait(false) is not null)
+        List<KvEntry>? past = null;
+        if (parsed.GetValue(_at) is { } at)
+            past = await cluster.ListAtAsync(prefixBytes, at).ConfigureAwait(false);
+        else if (await listing.FillAsync().ConfigureAwait(false) is not null)
             copy = await CopyAsync(parsed, stop).ConfigureAwait(false);
         // Opened only now: a cluster that does not answer must not cost the last export.
         using WholeFile? file = parsed.GetValue(_file) is { } path
             ? new WholeFile(context.Terminal.PathOfFile(path), isPrivate: true)
             : null;
         TextWriter output = file?.Writer ?? context.Terminal.Out;
-        IAsyncEnumerable<KvEntry> entries = copy?.ScanAsync(prefixBytes) ?? listing.ReadAll().ToAsyncEnumerable();
+        IAsyncEnumerable<KvEntry> entries =
+            copy?.ScanAsync(prefixBytes) ?? (past ?? listing.ReadAll()).ToAsyncEnumerable();
+        bool isCsv = context.AnswerFor(parsed).IsCsv;
+        if (isCsv)
+            await output.WriteAsync("key,key_hex,value,value_hex,version,flags,expires\r\n").ConfigureAwait(false);
         await foreach (KvEntry entry in entries.ConfigureAwait(false))
         {
             stop.ThrowIfCancellationRequested();
-            await output.WriteAsync(Answer.Line(EntryJson.Of(entry, text, withValue: true)) + "\n")
-                .ConfigureAwait(false);
+            string line = isCsv ? RowOf(entry) : Answer.Line(EntryJson.Of(entry, text, withValue: true)) + "\n";
+            await output.WriteAsync(line).ConfigureAwait(false);
         }
         await output.FlushAsync(stop).ConfigureAwait(false);
         file?.Complete();
-        if (!context.AnswerFor(parsed).IsJson)
+        if (past is null && !context.AnswerFor(parsed).IsJson)
             NameMoment(copy?.Index ?? listing.Index, needsOneIndex);
         return ExitCodes.Ok;
+    }
+
+    private string RowOf(KvEntry entry)
+    {
+        _row.ResetWrittenCount();
+        var csv = new CsvRows(_row);
+        csv.AddBytes(entry.Key.Span);
+        csv.AddBytes(entry.Value.Span);
+        csv.Add(entry.Version > 0 ? entry.Version : null);
+        csv.Add(entry.Flags);
+        csv.Add(KeyEntry.From(entry).Expires is { } expires ? EntryJson.TextOf(expires) : null);
+        csv.EndRow();
+        return Encoding.UTF8.GetString(_row.WrittenSpan);
     }
 
     private void NameMoment(ulong? index, bool isAskedFor)

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Chorus.Client.CommandLine;
+using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Toml;
 
@@ -9,6 +10,8 @@ namespace Chorus.Client.Commands;
 internal sealed class KeyCommands(CommandContext context)
 {
     private readonly Argument<string> _key = new("KEY") { Description = "text, or hexadecimal with -hex" };
+    private readonly FlagOption<Moment?> _at =
+        PastFlags.When("at", $"as it was then (default: now). {PastFlags.Forms}");
 
     public IEnumerable<Command> All() => [Get(), Set(), Delete(), CompareAndSet(), Increment(), List()];
 
@@ -61,10 +64,11 @@ internal sealed class KeyCommands(CommandContext context)
         {
             key,
         }
-        .WithFlags([.. context.ClusterFlags, .. context.Reads.All, context.Hex, prefix, details])
+        .WithFlags([.. context.ClusterFlags, .. context.Reads.All, context.Hex, prefix, details, _at])
         .WithExamples(
             new("Client get greeting", "print it"),
             new("Client get greeting -details", "with its version, for use in a txn condition"),
+            new("Client get greeting -at 2h", "what it was two hours ago"),
             new("Client get -prefix user/", "all keys with this prefix"),
             new("Client get greeting -servers :11000,:11001,:11002 -o json", "machine-readable output"),
             new("Client get -hex 00ff", "a binary key"),
@@ -201,7 +205,10 @@ internal sealed class KeyCommands(CommandContext context)
     {
         Answer answer = context.AnswerFor(parsed);
         await using ClusterAccess cluster = context.Open(parsed, stop);
-        return await run(new KeyOperations(
-            context.Terminal, cluster, answer, context.KeyTextFor(parsed))).ConfigureAwait(false);
+        var keys = new KeyOperations(context.Terminal, cluster, answer, context.KeyTextFor(parsed))
+        {
+            At = parsed.GetValue(_at),
+        };
+        return await run(keys).ConfigureAwait(false);
     }
 }

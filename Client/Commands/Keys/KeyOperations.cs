@@ -17,13 +17,18 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
     // The message of a failed transaction has only the length of a longer value.
     private const int ShownBytesMax = 200;
 
+    /// <summary>The moment of which keys are read; null for the present.</summary>
+    public Moment? At { get; init; }
+
     /// <summary>Prints the value as it is, and a newline. A key that does not exist is a failure.</summary>
     /// <param name="key">The key.</param>
     /// <param name="after">What is to be printed before; null: nothing.</param>
     public async Task<int> GetAsync(string key, Task? after = null)
     {
         byte[] keyBytes = text.ReadKey(key);
-        ClientResult result = await cluster.GetAsync(keyBytes).ConfigureAwait(false);
+        ClientResult result = await (At is null
+            ? cluster.GetAsync(keyBytes)
+            : ReadPastAsync(keyBytes, entry => entry.Value)).ConfigureAwait(false);
         if (after is not null)
             await after.ConfigureAwait(false);
         if (result.Code == Code.NotFound)
@@ -45,7 +50,9 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
     public async Task<int> DescribeAsync(string key)
     {
         byte[] keyBytes = text.ReadKey(key);
-        ClientResult result = await cluster.ReadAsync(keyBytes).ConfigureAwait(false);
+        ClientResult result = await (At is null
+            ? cluster.ReadAsync(keyBytes)
+            : ReadPastAsync(keyBytes, entry => entry.ToByteString())).ConfigureAwait(false);
         if (!result.IsOk)
             return result.Code == Code.NotFound ? NotFound(keyBytes) : answer.Fail(result);
         KvEntry entry = KvEntry.Parser.ParseFrom(result.Payload.Span);
@@ -81,9 +88,12 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
     public async Task<int> ListAsync(string prefix, bool withValues)
     {
         using var listing = new ConsistentListing(cluster, text.Read(prefix, "prefix"), keysOnly: !withValues);
-        if (await listing.FillAsync().ConfigureAwait(false) is { } refusal)
+        if (At is null && await listing.FillAsync().ConfigureAwait(false) is { } refusal)
             throw Answer.Explain(refusal);
-        foreach (KvEntry entry in listing.ReadAll())
+        IEnumerable<KvEntry> entries = At is null
+            ? listing.ReadAll()
+            : await cluster.ListAtAsync(text.Read(prefix, "prefix"), At).ConfigureAwait(false);
+        foreach (KvEntry entry in entries)
         {
             cluster.Stop.ThrowIfCancellationRequested();
             byte[] key = entry.Key.ToByteArray();
@@ -200,6 +210,20 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
             lines = [.. entries.OfType<KeyEntry>().Select(one => LineOf(one.Key.Span, one.Value.Span))];
     }
 
+    private async ValueTask<ClientResult> ReadPastAsync(byte[] key, Func<KvEntry, ByteString> payloadOf)
+    {
+        try
+        {
+            return await cluster.Past.GetAsync(key, At!, cluster.Stop).ConfigureAwait(false) is { } entry
+                ? new ClientResult(Code.Ok, payloadOf(entry).Memory, 0, "", "")
+                : new ClientResult(Code.NotFound, default, 0, "", "");
+        }
+        catch (ClientException refused)
+        {
+            return refused.Result;
+        }
+    }
+
     private string LineOf(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) =>
         $"{answer.Field(text, key)} {answer.Field(text, value)}";
 
@@ -216,8 +240,9 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         return ExitCodes.Ok;
     }
 
-    private int NotFound(byte[] key) =>
-        answer.Fail(ChorusException.Failed("not_found", $"there is no key '{text.Show(key)}'"));
+    private int NotFound(byte[] key) => answer.Fail(ChorusException.Failed(
+        "not_found",
+        At is null ? $"there is no key '{text.Show(key)}'" : $"there was no key '{text.Show(key)}' at {At}"));
 
     private int FailedCondition(byte[] key, string what) => answer.Fail(new ChorusException(
         ExitCodes.Failed, "condition_failed", $"nothing was changed: '{text.Show(key)}' {what}",

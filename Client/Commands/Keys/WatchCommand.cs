@@ -31,9 +31,10 @@ internal sealed class WatchCommand
     private readonly FlagOption<double> _count = Flag.Value(
         "count", "N", "stop after N changes and the rest of their transaction (default: never)",
         ParseCount, double.PositiveInfinity, null);
-    private readonly FlagOption<ulong> _from = Flag.Value(
-        "from", "INDEX", "every change from this log index on, inclusive (default: new changes only)",
-        text => Flag.ParseNumber<ulong>("-from", text, 1, long.MaxValue), 0ul, null);
+    private readonly FlagOption<Moment?> _from = PastFlags.When(
+        "from", $"every change from then on, inclusive (default: new changes only; with -to, all). {PastFlags.Forms}");
+    private readonly FlagOption<Moment?> _to = PastFlags.When(
+        "to", "end with this index, or before this time; 0s is now. Each line then also has the time and the writer");
     private readonly FlagOption<FeedCursor?> _cursor = Flag.Value<FeedCursor?>(
         "cursor", "CURSOR",
             "every change after this cursor of an earlier watch, or after 'now'; fails if it is of a different log",
@@ -48,35 +49,34 @@ internal sealed class WatchCommand
     private WatchCommand(CommandContext context)
     {
         _context = context;
-        // CHORUS_FROM is the server that answers the reads of other commands.
-        _from.DefaultValueFactory = _ => 0;
         _cursor.DefaultValueFactory = _ => null;
     }
 
     public static Command Create(CommandContext context)
     {
         var watch = new WatchCommand(context);
-        return new Command(
+        return context.WithCsv(new Command(
             "watch", "Prints each committed change of the keys that begin with PREFIX, one line per change, with its "
                 + "log index. It misses none, also across a fail-over, and fails if the log no longer has them. It "
-                + "runs until Ctrl-C, unless -time or -count ends it.")
+                + "runs until Ctrl-C, unless -to, -time or -count ends it.")
         {
             watch._prefix,
         }
             .WithFlags(
                 [
-                    .. context.ClusterFlags, context.Hex, watch._exact, watch._from, watch._cursor, watch._time,
-                    watch._count,
+                    .. context.ClusterFlags, context.Hex, watch._exact, watch._from, watch._to, watch._cursor,
+                    watch._time, watch._count,
                 ])
             .WithExamples(
                 new("Client watch user/", "every change of a key that begins with user/"),
                 new("Client watch -exact greeting -count 1", "wait for the next change of one key"),
                 new("Client watch user/ -from 1", "all past and future changes"),
+                new("Client watch -exact acct/ann -from 24h -to 0s", "who has changed one key since yesterday"),
                 new("Client watch '' -time 10 -o json", "all changes for ten seconds, as JSON lines"))
             // With -count a script may wait for changes and ignore the output.
             .Does((parsed, stop) => double.IsFinite(parsed.GetValue(watch._count))
                 ? watch.RunAsync(parsed, stop)
-                : context.Terminal.WhileReadAsync(end => watch.RunAsync(parsed, end), stop));
+                : context.Terminal.WhileReadAsync(end => watch.RunAsync(parsed, end), stop)));
     }
 
     private async Task<int> RunAsync(ParseResult parsed, CancellationToken stop)
@@ -86,9 +86,13 @@ internal sealed class WatchCommand
         var request = new WatchRequest(
             text.Read(parsed.GetRequiredValue(_prefix), "prefix"), parsed.GetValue(_exact), parsed.GetValue(_time),
             parsed.GetValue(_count), _context.TimeoutOf(parsed));
-        (ulong from, FeedCursor? cursor) = (parsed.GetValue(_from), parsed.GetValue(_cursor));
-        if (from > 0 && cursor is not null)
+        (Moment? start, FeedCursor? cursor) = (parsed.GetValue(_from), parsed.GetValue(_cursor));
+        if (start is not null && cursor is not null)
             throw ChorusException.Usage("-from and -cursor cannot be used together");
+        if (parsed.GetValue(_to) is { } to)
+            return await PrintPastAsync(parsed, request, to, stop).ConfigureAwait(false);
+        if (answer.IsCsv)
+            throw ChorusException.Usage("-o csv needs -to", "For all changes until now, add -to 0s");
         IReadOnlyList<string> servers = _context.ServersOf(parsed);
         await using ClusterAccess cluster =
             _context.Connect(servers, request.Timeout, completeInline: false, session: true, reads: default, stop);
@@ -104,6 +108,9 @@ internal sealed class WatchCommand
         };
         try
         {
+            ulong from = start?.Time is null
+                ? start?.Index ?? 0
+                : await cluster.Past.FindIndexAsync(request.Prefix, start, stop).ConfigureAwait(false);
             await run.RunAsync(from, cursor == Now ? null : cursor, stop).ConfigureAwait(false);
             // An empty result must not pass for a quiet log.
             return output.Outage is { } outage && !stop.IsCancellationRequested ? throw outage : ExitCodes.Ok;
@@ -111,6 +118,28 @@ internal sealed class WatchCommand
         catch (Exception error) when (Explain(error, replica.IsSharded) is { } known)
         {
             return answer.Fail(known);
+        }
+    }
+
+    private async Task<int> PrintPastAsync(ParseResult parsed, WatchRequest request, Moment to, CancellationToken stop)
+    {
+        if (parsed.GetValue(_cursor) is not null || double.IsFinite(request.Seconds))
+            throw ChorusException.Usage("-to cannot be used with -cursor or -time");
+        Answer answer = _context.AnswerFor(parsed);
+        await using ClusterAccess cluster = _context.Connect(
+            _context.ServersOf(parsed), request.Timeout, completeInline: false, session: true, reads: default, stop);
+        try
+        {
+            PastChanges changes = await cluster.Past.OpenAsync(
+                new PastKeys(request.Prefix, request.IsExact), parsed.GetValue(_from), to, isNewestFirst: false, stop)
+                .ConfigureAwait(false);
+            await new HistoryPrinter(_context.Terminal, answer, _context.KeyTextFor(parsed))
+                .PrintAsync(changes, request.Count, stop).ConfigureAwait(false);
+            return ExitCodes.Ok;
+        }
+        catch (ClientException refused)
+        {
+            return answer.Fail(refused.Result);
         }
     }
 

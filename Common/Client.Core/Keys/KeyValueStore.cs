@@ -53,6 +53,8 @@ public sealed class KeyValueStore : IKeyValueStore, ITopics, IAsyncDisposable, I
 
     internal ILogger? Logger { get; init; }
 
+    private PastReader Past => field ??= new PastReader(new PastServers(Client));
+
     /// <inheritdoc/>
     public async ValueTask<T?> GetAsync<T>(string key, CancellationToken cancellation = default)
     {
@@ -60,6 +62,34 @@ public sealed class KeyValueStore : IKeyValueStore, ITopics, IAsyncDisposable, I
         ClientResult result =
             await _requests.ReadAsync("get", Encode(KvOperation.Get, key), cancellation).ConfigureAwait(false);
         return result.IsOk ? Decode<T>(key, result.Payload) : default;
+    }
+
+    /// <summary>Reads the value that a key had at a time or an index; null if it did not exist then.</summary>
+    /// <typeparam name="T">A type that can be null.</typeparam>
+    /// <exception cref="PastException">The value is not known.</exception>
+    public async ValueTask<T?> GetAtAsync<T>(string key, Moment at, CancellationToken cancellation = default)
+    {
+        ArgumentNullException.ThrowIfNull(at);
+        ValueCodec.RequireNullable<T>();
+        KvEntry? entry = await Past.GetAsync(ValueCodec.Key(key), at, cancellation).ConfigureAwait(false);
+        return entry is null ? default : Decode<T>(key, entry.Value.Memory);
+    }
+
+    /// <summary>Reads the changes of a key, or of all keys with a prefix, up to now. Refused writes are none.</summary>
+    /// <exception cref="PastException">The next change is not known.</exception>
+    public async IAsyncEnumerable<PastChange> HistoryAsync(
+        string key, HistoryOptions? options = null, [EnumeratorCancellation] CancellationToken cancellation = default)
+    {
+        options ??= new HistoryOptions();
+        var keys = new PastKeys(options.IsPrefix ? ValueCodec.Prefix(key) : ValueCodec.Key(key), !options.IsPrefix);
+        PastChanges changes = await Past.OpenAsync(keys, options.From, options.To, options.NewestFirst, cancellation)
+            .ConfigureAwait(false);
+        // The pages grow, so that a caller who wants only the first change does not wait for a search for more.
+        for (int limit = 1; changes.HasMore; limit = Math.Min(16 * limit, 1 << 16))
+        {
+            foreach (PastChange change in await changes.NextAsync(limit, false, cancellation).ConfigureAwait(false))
+                yield return change;
+        }
     }
 
     /// <inheritdoc/>

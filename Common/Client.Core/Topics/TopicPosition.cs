@@ -116,6 +116,12 @@ public sealed record ReadOptions : DeliveryOptions
     /// </summary>
     public bool IsHistoryOptional { get; init; }
 
+    /// <summary>
+    /// Ends the reading before the first message of this time or a later one, and at the end of the topic. It must not
+    /// lie in the future. Default null: no limit.
+    /// </summary>
+    public DateTimeOffset? To { get; init; }
+
     /// <exception cref="KeyFilterException">The keys or patterns are not valid.</exception>
     internal KeyFilter? ToFilter() => Keys is null && Match is null ? null : KeyFilter.Of(Keys ?? [], Match ?? []);
 }

@@ -22,6 +22,10 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
     /// <summary>Whether an outage at the start is reported and waited out, instead of thrown.</summary>
     public bool WaitsAtStart => options is { WaitsForCluster: true, StopAtEnd: false, OnUnavailable: not null };
 
+    private Moment? To => options is ReadOptions { To: { } time } ? Moment.FromDateTimeOffset(time) : null;
+
+    private bool StopsAtEnd => options.StopAtEnd || options is ReadOptions { To: not null };
+
     private FetchHints? Hints => field ??= KeyHints.Of(Filter?.Patterns ?? []);
 
     /// <summary>Describes the topic, and waits for it unless reading stops at the end; then it throws.</summary>
@@ -55,13 +59,13 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
             Offset = offset,
             NotBeforeMicros = from?.NotBeforeMicros ?? 0,
             BytesMax = (uint)Math.Clamp((4 << 20) / topic.Partitions.Count, 64 << 10, TopicLimits.DefaultPageBytes),
-            WaitMs = options.StopAtEnd ? 0 : (uint)Math.Min(1_000, requests.Timeout.TotalMilliseconds / 8),
+            WaitMs = StopsAtEnd ? 0 : (uint)Math.Min(1_000, requests.Timeout.TotalMilliseconds / 8),
         },
         options, from?.IsBeginning ?? (offset == 0 && options is ConsumeOptions { IncludesHistory: true }))
     {
         IsConsumer = from is null,
         Hints = Hints,
-        Until = options.StopAtEnd ? topic.Partitions[partition].End : ulong.MaxValue,
+        Until = StopsAtEnd ? topic.Partitions[partition].End : ulong.MaxValue,
         DistantPageBytes = (uint)(TopicLimits.PageBytesMax / topic.Partitions.Count),
         ReadsAhead = topic.Partitions.Count == 1,
     };
@@ -89,8 +93,15 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
     {
         if (options is ReadOptions { IsHistoryOptional: true } && from.LastCount is null)
             throw new ArgumentException("IsHistoryOptional needs TopicPosition.Last", nameof(from));
+        if (To is { } to)
+        {
+            if (from == TopicPosition.End || from.LastCount is not null)
+                throw new ArgumentException("To needs the beginning, a time or an offset", nameof(from));
+            await to.AwaitAsync(requests.Time, cancellation).ConfigureAwait(false);
+        }
+        long untilMicros = To?.TimeMicros ?? long.MaxValue;
         TopicInfo topic =
-            await FindAsync(!options.StopAtEnd && from.Offsets is null, cancellation).ConfigureAwait(false);
+            await FindAsync(!StopsAtEnd && from.Offsets is null, cancellation).ConfigureAwait(false);
         var poll = new PartitionPoll(cancellation);
         await using ConfiguredAsyncDisposable polling = poll.ConfigureAwait(false);
         int[] numbers = NumbersOf(topic, partition);
@@ -103,10 +114,10 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
         while (poll.Count > 0 && await poll.NextAsync().ConfigureAwait(false) is var (reader, page))
         {
             ulong end = reader.Until;
-            if (reader.Next < end)
+            if (reader.Next < end && !(page.Count > 0 && page[^1].TimeMicros >= untilMicros))
                 poll.Add(reader);
             else
-                page.RemoveAll(message => (ulong)message.Offset >= end);
+                page.RemoveAll(message => (ulong)message.Offset >= end || message.TimeMicros >= untilMicros);
             if (Filter is not null)
                 page.RemoveAll(message => !Filter.Matches(message));
             yield return page;

@@ -125,7 +125,8 @@ internal sealed class TopicSources(ICommandClient client, string topic) : ITopic
         return true;
     }
 
-    private static string TransferAddressOf(Member member) =>
+    /// <summary>Where a Logger serves readers.</summary>
+    public static string TransferAddressOf(Member member) =>
         member.TransferAddress.Length == 0 && Messaging.Endpoint.Parse(member.PeerAddress) is var peer
             ? new Messaging.Endpoint(peer.Host, peer.Port + 2000).ToString()
             : member.TransferAddress;

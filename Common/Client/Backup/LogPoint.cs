@@ -1,4 +1,4 @@
-using System.Globalization;
+using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
@@ -12,10 +12,8 @@ internal sealed record LogPoint(LogIndex? Index, long TimeMicros, string Text)
 {
     /// <summary>Reads the value of a flag.</summary>
     public static LogPoint Parse(string flag, string text) =>
-        ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong index)
-        && index is > 0 and < ulong.MaxValue ? new(new LogIndex(index), 0, text)
-        : TimeText.TimeOrAgo(text, DateTimeOffset.UtcNow) is { } time
-            ? new(null, (time - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond, text)
+        Moment.Parse(text) is { } moment
+        ? new(moment.Index is { } index ? new LogIndex(index) : null, moment.TimeMicros, text)
         : throw ChorusException.Usage(
             $"{flag}: '{text}' is not an index or a time", $"Write an integer of 1 or more, {TimeText.Forms}");
 

@@ -16,8 +16,8 @@ internal static class ChangesCodec
         Topic = query.ToByteString(),
     }.ToByteArray();
 
-    /// <summary>What a reader of a prefix may see of a record; null if that is nothing.</summary>
-    public static ChangedCommand? Encode(in ChangeRecord record, ReadOnlySpan<byte> prefix)
+    /// <summary>What a reader of a prefix, or of exactly that key, may see of a record; null for nothing.</summary>
+    public static ChangedCommand? Encode(in ChangeRecord record, ReadOnlySpan<byte> prefix, bool isExact = false)
     {
         var command = new ChangedCommand { Index = record.Cursor.Index.Value, Chain = record.Cursor.Chain };
         if (record.Step is { } step)
@@ -30,7 +30,7 @@ internal static class ChangesCodec
         }
         foreach (KeyChange change in record.Changes)
         {
-            if (change.Key.Span.IsShownUnder(prefix))
+            if (change.Key.Span.IsWanted(prefix, isExact))
                 command.Keys.Add(Encode(change));
         }
         if (command.Keys.Count == 0)
@@ -39,6 +39,7 @@ internal static class ChangesCodec
         command.Term = first.Term;
         command.TimeMicros = (first.Time - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond;
         command.Version = first.Index;
+        command.Epoch = first.Epoch;
         command.Writer = first.Writer ?? "";
         command.OutcomeUnknown = !record.IsCertain;
         return command;

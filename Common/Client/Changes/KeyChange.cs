@@ -47,13 +47,16 @@ public sealed record KeyChange(
     public DateTimeOffset? Expires { get; init; }
 
     /// <summary>
-    /// The name of the CURVE key or token that wrote it, or <c>(expiry)</c>. Null without authentication, and for writes
-    /// before command version 10.
+    /// The name of the CURVE key or token that wrote it, or <c>(expiry)</c>. Null without authentication, and for
+    /// writes before command version 10.
     /// </summary>
     public string? Writer { get; init; }
 
     /// <summary>Whether the same command has changed another key, which comes next.</summary>
     public bool HasMore { get; init; }
+
+    /// <summary>In a sharded store, the epoch of its slot.</summary>
+    internal ulong Epoch { get; private init; }
 
     /// <summary>Number of the step of the command that it comes from.</summary>
     internal int Step { get; private init; }
@@ -70,16 +73,19 @@ public sealed record KeyChange(
     internal static KeyChange[] AllOf(
         Guid clusterId, in RecordHeader header, ReadOnlySpan<byte> bytes, in KvCommandView command, FeedCursor before)
     {
-        ulong version = new StoreCommand(bytes).Route.VersionAt(header.Index.Value);
+        RouteStamp route = new StoreCommand(bytes).Route;
+        ulong version = route.VersionAt(header.Index.Value);
         string? writer = WriterName.Of(header.CommandVersion, bytes);
         if (command.Operation != KvCommand.Types.Operation.Edit)
-            return [Of(clusterId, header, version, command, writer)];
+            return [Of(clusterId, header, route, command, writer)];
         List<KeyChange> all = [];
         var steps = new KvEditReader(bytes);
         while (steps.Read())
         {
-            if (steps.Step.Edit != KvEdit.Check)
-                all.Add(Of(clusterId, header, version, steps.Step) with { Step = steps.Number, Writer = writer });
+            if (steps.Step.Edit == KvEdit.Check)
+                continue;
+            KeyChange change = Of(clusterId, header, version, steps.Step);
+            all.Add(change with { Step = steps.Number, Writer = writer, Epoch = route.Epoch });
         }
         for (int i = 0; i < all.Count - 1; i++)
             all[i] = all[i] with { Cursor = before, HasMore = true };
@@ -89,12 +95,13 @@ public sealed record KeyChange(
     /// <summary>The change that a command asks for.</summary>
     /// <param name="clusterId">The log's cluster.</param>
     /// <param name="header">Header of its record.</param>
-    /// <param name="version">The version of the write.</param>
+    /// <param name="route">The route of the write.</param>
     /// <param name="command">The command.</param>
     /// <param name="writer">Who wrote it.</param>
     private static KeyChange Of(
-        Guid clusterId, in RecordHeader header, ulong version, in KvCommandView command, string? writer)
+        Guid clusterId, in RecordHeader header, RouteStamp route, in KvCommandView command, string? writer)
     {
+        ulong version = route.VersionAt(header.Index.Value);
         return new KeyChange(
             version, header.Term.Value, TimeOf(header.TimeMicros), command.Operation, command.Key.ToArray(),
             command.HasValue ? command.Value.ToArray() : default, command.Delta)
@@ -102,6 +109,7 @@ public sealed record KeyChange(
             Cursor = FeedCursor.Behind(clusterId, header),
             Behind = FeedCursor.Behind(clusterId, header),
             Writer = writer,
+            Epoch = route.Epoch,
         };
     }
 

@@ -1,3 +1,4 @@
+using Chorus.Common.Client;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
@@ -17,6 +18,9 @@ internal static class Failures
     {
         ChorusException known => known,
         AggregateException { InnerExceptions: [var only] } => Explain(only),
+        PastException past => new ChorusException(
+            past.Error == PastError.Unavailable ? ExitCodes.Unreachable : ExitCodes.Failed, past.Code, past.Why,
+            past.Cure, past),
         LogCorruptionException log => new ChorusException(ExitCodes.Corruption, "corruption", log.Message, "", log),
         NodeDirectoryException directory => ChorusException.Failed(
             "data_directory", directory.Message, directory.Cure, directory),

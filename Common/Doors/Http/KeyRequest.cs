@@ -1,10 +1,8 @@
-using System.Globalization;
 using System.Net.Sockets;
 using System.Text;
 using Chorus.Common.Protocol;
 using Chorus.Web;
 using Microsoft.AspNetCore.Http;
-using Microsoft.AspNetCore.Http.Features;
 
 namespace Chorus.Doors;
 
@@ -15,28 +13,6 @@ internal static class KeyRequest
     public const int BodyBytesMax = 5 << 20;
 
     private const int PartBytes = 16 << 10;
-    private const string Path = "/key/";
-
-    /// <summary>
-    /// The key: what stands behind <c>/key/</c>, or in <c>?key=</c>. Taken from what was sent, and decoded once: the
-    /// server's own decoding leaves <c>%2F</c> as it is.
-    /// </summary>
-    public static byte[] KeyOf(HttpContext context)
-    {
-        if (BytesOf(context, "key") is { Length: > 0 } named)
-            return Permitted(context, named);
-        string target = context.Features.Get<IHttpRequestFeature>()!.RawTarget;
-        int end = target.IndexOf('?', StringComparison.Ordinal);
-        if (end >= 0)
-            target = target[..end];
-        int at = target.IndexOf(Path, StringComparison.Ordinal);
-        byte[]? key = at < 0 ? null : Decode(target[(at + Path.Length)..]);
-        return key is { Length: > 0 }
-            ? Permitted(context, key)
-            : throw new ProblemException(Problem.BadRequest(
-                "the path names no key, or has a % that is not followed by two hexadecimal digits",
-                "Write /key/KEY or /key?key=KEY"));
-    }
 
     /// <summary>The parameter <c>prefix</c>, if the caller may use all keys that begin with it.</summary>
     public static byte[] PrefixOf(HttpContext context) => Permitted(context, BytesOf(context, "prefix"));
@@ -154,25 +130,5 @@ internal static class KeyRequest
                 StatusCodes.Status413PayloadTooLarge, "too_large", "The body is too long",
                 $"a request can have at most {BodyBytesMax} bytes", "Split it"));
         }
-    }
-
-    private static byte[]? Decode(string text)
-    {
-        byte[] bytes = new byte[text.Length];
-        int length = 0;
-        for (int i = 0; i < text.Length; i++)
-        {
-            if (text[i] != '%')
-                bytes[length++] = (byte)text[i];
-            else if (i + 2 < text.Length && byte.TryParse(
-                text.AsSpan(i + 1, 2), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out byte one))
-            {
-                bytes[length++] = one;
-                i += 2;
-            }
-            else
-                return null;
-        }
-        return bytes[..length];
     }
 }

@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Text;
 using System.Text.Json;
-using System.Text.Unicode;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
@@ -24,6 +23,7 @@ internal sealed class KeyRoutes
     private readonly KvClient _store;
     private readonly KeyListRoutes _lists;
     private readonly KeyWatchRoute _watch;
+    private readonly PastRoutes _past;
     private readonly AccessLog _access;
     private readonly BodyBudget _budget;
 
@@ -32,6 +32,7 @@ internal sealed class KeyRoutes
         (_door, _store, _budget) = (door, door.Store, guard.Budget);
         _lists = new KeyListRoutes(door, _budget);
         _watch = new KeyWatchRoute(door.Store, replica, guard);
+        _past = new PastRoutes(new PastReader(new PastServers(door.Store.Routed)), _budget);
         _access = new AccessLog(replica.Loggers.CreateLogger("access"), new SystemClock());
     }
 
@@ -54,6 +55,7 @@ internal sealed class KeyRoutes
             "/keys", [HttpMethods.Get, HttpMethods.Head, HttpMethods.Post], guard.Wrap(own._lists.ReadManyAsync));
         routes.MapPost("/join", guard.Wrap(own.JoinAsync));
         routes.MapGetAndHead("/watch", guard.Wrap(own._watch.AnswerAsync));
+        routes.MapGetAndHead("/history", guard.Wrap(own._past.AnswerHistoryAsync));
         TopicRoutes.Map(routes, door, guard, replica);
         AccessRoute.Map(routes, guard, AccessRoute.Store, () => door.Pages.ServesHistory);
         routes.MapGetAndHead("/slots", context => SlotsRoute.AnswerAsync(context, door));
@@ -67,12 +69,17 @@ internal sealed class KeyRoutes
     private async Task GetAsync(HttpContext context)
     {
         HttpRequest request = context.Request;
+        if (request.Query.ContainsKey("at"))
+        {
+            await _past.AnswerKeyAsync(context).ConfigureAwait(false);
+            return;
+        }
         if (request.RouteValues["key"] is null && !request.Query.ContainsKey("key"))
         {
             await _lists.ListAsync(context).ConfigureAwait(false);
             return;
         }
-        byte[] key = KeyRequest.KeyOf(context);
+        byte[] key = RequestedKey.Of(context);
         ReadMode mode = KeyRequest.ReadsOf(context);
         KeyEntry? entry = await ReadAsync(key, mode, context.RequestAborted).ConfigureAwait(false);
         if (entry is null)
@@ -85,25 +92,13 @@ internal sealed class KeyRoutes
             context.Response.StatusCode = StatusCodes.Status304NotModified;
             return;
         }
-        if (entry.Expires is { } expires)
-            context.Response.Headers["X-Chorus-Expires"] = KeyJson.TimeOf(expires);
-        bool isRaw = context.Request.IsOn("raw") || !Utf8.IsValid(entry.Value.Span) || !Utf8.IsValid(key);
-        context.Response.ContentType = isRaw ? "application/octet-stream" : "application/json; charset=utf-8";
-        ReadOnlyMemory<byte> body = isRaw ? entry.Value : Json.EscapeFor(request, KeyJson.Make(json =>
-        {
-            json.WriteStartObject();
-            KeyJson.WritePair(json, key, entry.Value.Span);
-            json.WriteEndObject();
-        }));
-        _budget.Hold(context, body.Length);
-        context.Response.ContentLength = body.Length;
-        await context.Response.Body.WriteAsync(body, context.RequestAborted).ConfigureAwait(false);
+        await ValueResponse.WriteAsync(context, key, entry, _budget).ConfigureAwait(false);
     }
 
     // PUT /key/KEY: the body is the value.
     private async Task PutAsync(HttpContext context)
     {
-        var edit = new KeyEdit(KeyRequest.KeyOf(context))
+        var edit = new KeyEdit(RequestedKey.Of(context))
         {
             Lifetime = KeyRequest.LifetimeOf(context),
             Value = await KeyRequest.BodyOfAsync(context, _budget).ConfigureAwait(false),
@@ -117,7 +112,7 @@ internal sealed class KeyRoutes
     }
 
     private async Task DeleteAsync(HttpContext context) =>
-        await WriteAsync(context, new KeyEdit(KeyRequest.KeyOf(context), KvEdit.Delete)).ConfigureAwait(false);
+        await WriteAsync(context, new KeyEdit(RequestedKey.Of(context), KvEdit.Delete)).ConfigureAwait(false);
 
     // POST /key {"KEY": "VALUE", ...}: all at once. The type that curl -d gives the body does not matter.
     private async Task PostAsync(HttpContext context)

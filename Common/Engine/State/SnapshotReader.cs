@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using Chorus.Common.Log;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Snapshots;
 
@@ -166,6 +167,25 @@ internal sealed class SnapshotReader : ISnapshotPieces, IDisposable
         _bytes += (ulong)frame.Length;
         section = frame.Section;
         piece = bytes;
+        return true;
+    }
+
+    /// <summary>Says where it stands, so that another reader of the same file can continue there.</summary>
+    internal OriginPlace SavePlace() => new()
+    {
+        SnapshotIndex = Header.Index.Value,
+        HeaderCrc = _headerCrc,
+        Position = _position,
+        Pieces = _pieces,
+        Bytes = _bytes,
+    };
+
+    /// <summary>Continues at a saved place, which is unchecked; false if it is not of this file.</summary>
+    internal bool TryResume(OriginPlace place)
+    {
+        if (place.HeaderCrc != _headerCrc || place.Position < _position || place.Position > _file.Length)
+            return false;
+        (_position, _pieces, _bytes) = (place.Position, place.Pieces, place.Bytes);
         return true;
     }
 

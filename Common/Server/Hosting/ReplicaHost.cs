@@ -5,6 +5,7 @@ using Chorus.Common.Health;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
+using Chorus.Common.Past;
 using Chorus.Common.Protocol;
 using Chorus.Common.Relaying;
 using Chorus.Common.Replica;
@@ -272,6 +273,7 @@ internal sealed class ReplicaHost(
         RequestGuard guard = StoreGuard.For(state.Machine, new AccessLog(_logger, _clock));
         guard.WarmUp();
         using ClientRelay relay = _relay = new ClientRelay(clients, guard, sockets.Context, poller, _clock, own);
+        using var past = new DiskThread("past", wakeup.Signal);
         var replica = new Replica.Replica(
             own, log, state.Machine,
             Faulty(new ReplicaPorts
@@ -286,6 +288,7 @@ internal sealed class ReplicaHost(
                 Reports = reports,
                 Apply = apply,
                 Reader = directory is null ? null : reader,
+                Past = new PastPort(new PastLog(storage, view, () => options.StateBase).Answer, past),
                 Disks = disks,
                 Snapshots = port,
                 Counters = () => sockets.Counters.All().Append(relay.Counter),

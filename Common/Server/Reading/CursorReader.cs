@@ -11,6 +11,7 @@ internal sealed class CursorReader
     private readonly ulong[] _firsts;
     private readonly ulong[] _ends;
     private readonly Queue<ReadResult> _pages = [];
+    private readonly HashSet<int> _finished = [];
     private long? _stalledSince;
     private long _askedAt;
     private int _turn;
@@ -37,9 +38,12 @@ internal sealed class CursorReader
     public int HeldBytes { get; private set; }
 
     /// <summary>Whether messages are known to follow the cursor.</summary>
-    public bool HasMore => _ends.Where((end, i) => Cursor.Offsets[i] < end).Any();
+    public bool HasMore => _ends.Where((end, i) => Cursor.Offsets[i] < end && !_finished.Contains(i)).Any();
 
     private TimeProvider Time => _reads.Time;
+
+    /// <summary>Fetches no more of a partition, because the caller wants none of its later messages.</summary>
+    public void Finish(int index) => _finished.Add(index);
 
     /// <summary>The cursor after a gap, or also after those that are known in the other partitions.</summary>
     public TopicCursor AfterGap(int index, ulong until, bool inAllPartitions) => Cursor.At(
@@ -115,7 +119,7 @@ internal sealed class CursorReader
     private async ValueTask<ReadResult?> TryFetchAsync(int index, uint pageBytes, CancellationToken cancellation)
     {
         ulong offset = Cursor.Offsets[index];
-        if (offset >= _ends[index])
+        if (offset >= _ends[index] || _finished.Contains(index))
             return null;
         TopicFetch fetch = new TopicFetch { TopicId = Cursor.TopicId, BytesMax = pageBytes }.At(PositionAt(index));
         fetch.Hints = Hints;

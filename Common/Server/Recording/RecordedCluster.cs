@@ -160,9 +160,11 @@ internal sealed class RecordedCluster : IDisposable
             new RemoteCopySource(_options.Id, _directory, _view, _context) { ReserveBytes = reserveBytes });
         _topics = new RecordedTopics(
             _options.Id, _directory.Storage, _view, _host.KeepBytes, _context, _clock, _logger, _remote, _reserve);
+        var past = new RecordedPast(_directory.Storage, _view, _following, () => _source!.StateBase);
         var socket = new ZmqTransferServer(_context, At(_options.TransferEndpoint), transferFlag, null, _logger)
         {
-            Clients = new ArchiveRequests(_topics.Reads, new AccessLog(_logger, _clock), _topics.Actions).TryAnswer,
+            Clients =
+                new ArchiveRequests(_topics.Reads, new AccessLog(_logger, _clock), _topics.Actions, past).TryAnswer,
             Signpost = new Signpost(
                 _options.Id, PortUse.Transfer,
                 new Dictionary<PortUse, string> { [PortUse.Transfer] = _options.TransferEndpoint.ToString() }, _logger),
@@ -190,6 +192,7 @@ internal sealed class RecordedCluster : IDisposable
         {
             Source = _source,
             Topics = _topics.Reads,
+            Past = past,
             TransferAddress = _options.TransferEndpoint.At(_host.AdvertisedHost).ToString(),
         };
     }

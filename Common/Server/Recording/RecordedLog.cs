@@ -31,6 +31,9 @@ internal sealed class RecordedLog(string id, string folder, IStorage storage, Lo
     /// <summary>Serves its archive of messages; null: it has none.</summary>
     internal ArchiveReads? Topics { get; init; }
 
+    /// <summary>Answers questions about the past of its keys; null: nothing does.</summary>
+    internal RecordedPast? Past { get; init; }
+
     /// <summary>Where the log can be fetched, <c>host:port</c>.</summary>
     public string TransferAddress { get; init; } = "";
 

@@ -44,6 +44,9 @@ internal sealed record ReplicaPorts
     /// </summary>
     internal IDiskExecutor? Reader { get; init; }
 
+    /// <summary>Answers questions about the past of keys; null: nothing does.</summary>
+    internal PastPort? Past { get; init; }
+
     /// <summary>Watches the calls that the replica's other threads make to files; null: nothing does.</summary>
     internal DiskMonitor? Disks { get; init; }
 
@@ -61,3 +64,8 @@ internal sealed record ReplicaPorts
     /// <summary>Time.</summary>
     public required IClock Clock { get; init; }
 }
+
+/// <summary>Answers PAST queries from the files of a replica.</summary>
+/// <param name="Answer">Takes the command; blocks.</param>
+/// <param name="Executor">Where that runs.</param>
+internal sealed record PastPort(Func<byte[], Protocol.Response> Answer, IDiskExecutor Executor);

@@ -23,6 +23,7 @@ internal sealed class StoreExtension : IReplicaExtension
     private readonly JobErrorQuota? _jobErrors;
     private readonly ClientWatchers? _watchers;
     private readonly ChangeReads? _changes;
+    private readonly PastReads? _past;
     private readonly LagGuard? _lagGuard;
     private readonly KafkaSessions? _kafkaSessions;
     private readonly LagExpiries? _lagExpiries;
@@ -48,6 +49,8 @@ internal sealed class StoreExtension : IReplicaExtension
         }
         if (replica.Machine.Find<IKeyValueState>() is not null)
             _changes = new ChangeReads(replica);
+        if (replica.Ports.Past is { } past)
+            _past = new PastReads(past, replica.Responder);
         if (replica.Machine.Find<KeyMachine>() is { } keys)
         {
             _lagExpiries = new LagExpiries(replica, keys);
@@ -106,7 +109,8 @@ internal sealed class StoreExtension : IReplicaExtension
     public bool HasRoom => Topics is not { HasRoom: false };
 
     public bool HasWork =>
-        Topics is { HasWork: true } || _compressor is { HasResult: true } || _changes is { HasWork: true };
+        Topics is { HasWork: true } || _compressor is { HasResult: true } || _changes is { HasWork: true }
+        || _past is { HasWork: true };
 
     // A write for another group is redirected even while this one is full.
     public IEnumerable<IAdmissionCheck> AdmissionChecks(IAdmissionCheck room) =>
@@ -157,6 +161,11 @@ internal sealed class StoreExtension : IReplicaExtension
         if (_changes is null)
             return false;
         KvCommand.Types.Operation operation = KvCommandView.OperationOf(body);
+        if (operation == KvCommand.Types.Operation.Past)
+        {
+            _past?.Take(target, body);
+            return _past is not null;
+        }
         if (operation != KvCommand.Types.Operation.TopicFetch)
         {
             if (operation == KvCommand.Types.Operation.KafkaHeartbeat)
@@ -199,6 +208,7 @@ internal sealed class StoreExtension : IReplicaExtension
     public bool Work(LogIndex applied)
     {
         _changes?.Work(applied);
+        _past?.Work();
         _jobErrors?.Work();
         return (Topics?.Work(applied) ?? false) | (_versions?.Work() ?? false);
     }

@@ -11,7 +11,7 @@ internal static class AccessRoute
     /// <summary>A replica of Kvstore.</summary>
     public const string Store = "store";
 
-    /// <summary>A Logger, which has messages only, and takes no writes.</summary>
+    /// <summary>A Logger, which has messages and the past of keys, and takes no writes.</summary>
     public const string Archive = "archive";
 
     /// <summary>Adds the route.</summary>

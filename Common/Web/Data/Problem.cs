@@ -39,6 +39,7 @@ internal sealed record Problem(int Status, string Code, string Title, string Det
             "Start the Logger with an address for each cluster, as in -http :18003,:18004, and read from one of them"),
         KeyFilterException invalid => BadRequest(invalid.Cause, invalid.Cure),
         JsonFieldException => BadRequest(error.Message, "/openapi.json describes the body"),
+        PastException past => PastRoutes.ProblemOf(past),
         ClientException failed => Of(failed.Result),
         WriteOutcomeUnknownException => new(
             StatusCodes.Status504GatewayTimeout, "outcome_unknown", "Outcome unknown", error.Message,

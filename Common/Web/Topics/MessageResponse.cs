@@ -48,6 +48,9 @@ internal sealed class MessageResponse(
 
     public int? Partition { get; init; }
 
+    /// <summary>A page ends before the first message of this time or a later one.</summary>
+    public long UntilMicros { get; init; } = long.MaxValue;
+
     /// <summary>Begins with the newest matches that follow <see cref="From"/>.</summary>
     public LastRequest? Last { get; set; }
 
@@ -424,6 +427,13 @@ internal sealed class MessageResponse(
         _hasLeftStart = true;
         foreach (StoredMessage message in read.Messages())
         {
+            if (message.TimeMicros >= UntilMicros)
+            {
+                reader.Cursor.Offsets[index] = (ulong)message.Offset;
+                reader.Finish(index);
+                budget.Hold(context, 0);
+                return true;
+            }
             if (Filter is null || Filter.Matches(message))
                 await WriteAsync(message, reader.Cursor, index, reader.HeldBytes).ConfigureAwait(false);
             else if (!_countsOnlyMatches)

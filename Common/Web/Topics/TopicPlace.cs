@@ -112,8 +112,8 @@ internal sealed record TopicPlace
     private static long MicrosOf(DateTimeOffset time) =>
         Math.Max(0, (time - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond);
 
-    // In a URL the plus sign of a zone arrives as a space.
-    private static string WithPlus(string time) =>
+    /// <summary>In a URL the plus sign of a zone arrives as a space.</summary>
+    public static string WithPlus(string time) =>
         time.LastIndexOf(' ') is >= 0 and var at ? $"{time[..at]}+{time[(at + 1)..]}" : time;
 
     private async ValueTask<ulong> FindOldestAsync(

@@ -20,7 +20,7 @@ internal sealed class TopicReadRoute
     private static readonly string[] Parameters =
     [
         "from", "partition", "limit", "last", "before", "wait", "stream", "key", "match", "contains", "shorten",
-        "history", TicketGate.Parameter, LastEventId.Parameter,
+        "history", "to", TicketGate.Parameter, LastEventId.Parameter,
     ];
 
     private readonly SubscriberTable _subscribers = new(TimeProvider.System);
@@ -63,6 +63,19 @@ internal sealed class TopicReadRoute
         : throw new ProblemException(
             Problem.BadRequest($"wait must be a number of seconds up to {WaitSecondsMax}", "Write ?wait=30"));
 
+    private static async Task<long> UntilMicrosOfAsync(HttpContext context, bool isOpenEnded)
+    {
+        if (PastRoutes.MomentOf(context, "to") is not { } to)
+            return long.MaxValue;
+        if (to.Time is null || isOpenEnded)
+        {
+            throw new ProblemException(Problem.BadRequest(
+                "to must be a time, and cannot be used with last, wait or a stream", "Write ?from=2h&to=1h"));
+        }
+        await to.AwaitAsync(TimeProvider.System, context.RequestAborted).ConfigureAwait(false);
+        return to.TimeMicros;
+    }
+
     // Null if the request gets all messages.
     private static MessageFilter? FilterOf(HttpRequest request, Ticket? ticket)
     {
@@ -96,11 +109,14 @@ internal sealed class TopicReadRoute
             : isStream && last is null ? "end" : "start";
         long? limit = TopicRequest.IntegerOf(context, "limit", 1, LimitMax);
         TimeSpan wait = WaitOf(context);
+        bool isOpenEnded = isStream || last is not null || wait > TimeSpan.Zero;
+        long untilMicros = await UntilMicrosOfAsync(context, isOpenEnded).ConfigureAwait(false);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, _stopping);
         (ITopicPages pages, TopicDispatchers dispatchers) = ticket is null ? _source : _ticketSource;
         var response = new MessageResponse(context, pages, dispatchers, _guard.Budget, topic, stop.Token)
         {
             From = TopicPlace.Parse(from),
+            UntilMicros = untilMicros,
             Last = last,
             Partition = TopicRequest.PartitionOf(context),
             Filter = FilterOf(request, ticket),

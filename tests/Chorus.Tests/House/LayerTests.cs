@@ -21,7 +21,7 @@ public sealed partial class LayerTests
         "Client/History", "Client/Transports", "Client/Errors", "Client/Health", "Client/Shards",
         "Client/Recovery", "Client/Backup", "Client/Changes", "Client/Locks", "Client/Services", "Client/Overview",
         "Server/Transports", "Server/Shards", "Server/Chaos", "Server/Health", "Server/Replica", "Server/Store",
-        "Server/Relaying", "Server/Hosting", "Server/Recording", "Server/Reading", "Server/Metrics",
+        "Server/Past", "Server/Relaying", "Server/Hosting", "Server/Recording", "Server/Reading", "Server/Metrics",
         "CommandLine/Toml", "CommandLine", "Web", "Doors",
         "Kafka/Wire", "Kafka/Port", "Kafka/Topics", "Kafka/Groups", "Kafka/Transactions", "Kafka/Hosts",
         "Bucket", "Testing",

@@ -8,10 +8,11 @@ using Google.Protobuf;
 namespace Chorus.Common.Hosting;
 
 /// <summary>
-/// Answers the frames of clients at a Logger's transfer port, where only fetches are served. Used by one thread,
-/// which leaves the reading of files to the archive's lanes.
+/// Answers the frames of clients at a Logger's transfer port, where only fetches and questions about the past are
+/// served. Used by one thread, which leaves the reading of files to the archive's lanes.
 /// </summary>
-internal sealed class ArchiveRequests(ArchiveReads reads, AccessLog access, ArchiveActions? actions = null)
+internal sealed class ArchiveRequests(
+    ArchiveReads reads, AccessLog access, ArchiveActions? actions = null, RecordedPast? past = null)
 {
     /// <summary>Why a read is refused or given up.</summary>
     public const string SlowDisk = "the disk of this Logger hangs, or does not keep up with its readers";
@@ -33,17 +34,18 @@ internal sealed class ArchiveRequests(ArchiveReads reads, AccessLog access, Arch
         ReadOnlySpan<byte> frame, Principal? caller, string? address, Action<ReadOnlySpan<byte>> reply)
     {
         if (frame is not [RequestsTag, ..] || Requests.Parser.ParseOrNull(frame) is not { } requests
-            || !requests.Requests_.Any(IsFetch))
+            || !requests.Requests_.Any(request => IsFetch(request) || IsAboutPast(request)))
             return false;
         _responses.ResetWrittenCount();
         List<AdmittedFetch> fetches = [];
         foreach (Request request in requests.Requests_)
-            Admit(request, caller, address, fetches);
+            Admit(request, caller, address, fetches, reply);
         if (fetches.Count > 0 && TryPost(fetches, _responses.WrittenSpan.ToArray(), reply))
             return true;
         foreach (AdmittedFetch fetch in fetches)
             Postpone(_responses, fetch, SlowDisk);
-        reply(_responses.WrittenSpan);
+        if (_responses.WrittenCount > 0)
+            reply(_responses.WrittenSpan);
         return true;
     }
 
@@ -52,6 +54,16 @@ internal sealed class ArchiveRequests(ArchiveReads reads, AccessLog access, Arch
 
     private static bool IsFetch(Request request) =>
         KvCommandView.OperationOf(request.Read.Span) == KvCommand.Types.Operation.TopicFetch;
+
+    private static async Task AnswerAsync(Request request, RecordedPast past, Action<ReadOnlySpan<byte>> reply)
+    {
+        Response response = await past.AnswerAsync(request.Read.ToByteArray()).ConfigureAwait(false);
+        response.Id = request.Id;
+        reply(new Responses { Responses_ = { response } }.ToByteArray());
+    }
+
+    private bool IsAboutPast(Request request) =>
+        past is not null && KvCommandView.OperationOf(request.Read.Span) == KvCommand.Types.Operation.Past;
 
     private void Fail(Request request, Code code, string message, string cure, ReadOnlySpan<byte> payload = default) =>
         WireWriter.AppendResponse(_responses, request.Id, code, payload, message, cure, "", 0);
@@ -111,11 +123,13 @@ internal sealed class ArchiveRequests(ArchiveReads reads, AccessLog access, Arch
     }
 
     // Responds to a request, unless it is a fetch of messages that the caller may read.
-    private void Admit(Request request, Principal? caller, string? address, List<AdmittedFetch> fetches)
+    private void Admit(
+        Request request, Principal? caller, string? address, List<AdmittedFetch> fetches,
+        Action<ReadOnlySpan<byte>> reply)
     {
-        if (!IsFetch(request))
+        if (!IsFetch(request) && !IsAboutPast(request))
         {
-            Fail(request, Code.BadRequest, "a Logger answers only TOPIC_FETCH", "Send this request to a replica");
+            Fail(request, Code.BadRequest, "a Logger answers only TOPIC_FETCH and PAST", "Ask a replica");
             return;
         }
         if (caller is not null
@@ -123,6 +137,11 @@ internal sealed class ArchiveRequests(ArchiveReads reads, AccessLog access, Arch
         {
             access.Refused(caller.Description, address, "read", denial.Message);
             Fail(request, denial.Code, denial.Message, denial.Cure, RefusalReason.Denied);
+            return;
+        }
+        if (IsAboutPast(request))
+        {
+            _ = AnswerAsync(request, past!, reply);
             return;
         }
         var command = new StoreCommand(request.Read.Span);

@@ -1,0 +1,114 @@
+using System.Buffers;
+using System.Text.Encodings.Web;
+using System.Text.Json;
+using System.Text.Unicode;
+using Chorus.Common.Client;
+
+namespace Chorus.Client.Commands;
+
+/// <summary>Prints the changes of a range that has ended, for <c>watch -to</c>: one write for each page.</summary>
+internal sealed class HistoryPrinter(Terminal terminal, Answer answer, KeyText text)
+{
+    private const string CsvHead =
+        "index,time,writer,operation,key,key_hex,value,value_hex,version,expires,transaction";
+
+    private static readonly JsonWriterOptions JsonOptions =
+        new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping, SkipValidation = true };
+
+    private readonly ArrayBufferWriter<byte> _lines = new();
+    private (long Micros, string Text) _time = (-1, "");
+
+    /// <summary>Prints changes until they end, or until a number of them and the rest of their transaction.</summary>
+    public async Task PrintAsync(PastChanges changes, double count, CancellationToken stop)
+    {
+        var csv = new CsvRows(_lines);
+        if (answer.IsCsv)
+            csv.AddHead(CsvHead);
+        for (Flush(); changes.HasMore && count > 0; Flush())
+        {
+            int limit = (int)Math.Min(Math.Ceiling(count), PastReader.WholePages);
+            List<PastChange> page = await changes.NextAsync(limit, false, stop).ConfigureAwait(false);
+            count -= page.Count;
+            if (answer.IsJson)
+                AddJson(page);
+            else
+                page.ForEach(answer.IsCsv ? change => AddRow(csv, change) : PrintLine);
+        }
+    }
+
+    private void Flush()
+    {
+        terminal.Out.Flush();
+        terminal.OutBytes.Write(_lines.WrittenSpan);
+        terminal.OutBytes.Flush();
+        _lines.ResetWrittenCount();
+    }
+
+    // Neighbours often share their time.
+    private string TimeOf(PastChange change)
+    {
+        if (change.Command.TimeMicros != _time.Micros)
+            _time = (change.Command.TimeMicros, Moment.TextOf(change.Command.TimeMicros));
+        return _time.Text;
+    }
+
+    private void PrintLine(PastChange change)
+    {
+        string writer = KeyText.Printable(change.Writer ?? "-");
+        string head = $"{change.Index} {TimeOf(change)} {writer} {change.Kind} "
+            + answer.Field(text, change.Change.Key.Span);
+        answer.Print(change.HasValue ? $"{head} {answer.Field(text, change.Value.Span)}" : head);
+    }
+
+    private void AddRow(CsvRows csv, PastChange change)
+    {
+        csv.Add(change.Index);
+        csv.Add(TimeOf(change));
+        csv.Add(change.Writer);
+        csv.Add(change.Kind);
+        csv.AddBytes(change.Change.Key.Span);
+        if (change.HasValue)
+            csv.AddBytes(change.Value.Span);
+        else
+            csv.AddNoBytes();
+        csv.Add(change.Version?.Value);
+        csv.Add(change.Expires is { } expires ? EntryJson.TextOf(expires) : null);
+        csv.Add(change.Transaction);
+        csv.EndRow();
+    }
+
+    private void AddJson(List<PastChange> page)
+    {
+        using var json = new Utf8JsonWriter(_lines, JsonOptions);
+        foreach (PastChange change in page)
+        {
+            json.WriteStartObject();
+            json.WriteNumber("index"u8, change.Index);
+            json.WriteString("time"u8, TimeOf(change));
+            if (change.Writer is { } writer)
+                json.WriteString("writer"u8, writer);
+            json.WriteString("operation"u8, change.Kind);
+            AddBytes(json, "key", change.Change.Key.Span);
+            if (change.Version is { } version)
+            {
+                AddBytes(json, "value", change.Value.Span);
+                json.WriteNumber("version"u8, version.Value);
+            }
+            if (change.Expires is { } expires)
+                json.WriteString("expires"u8, EntryJson.TextOf(expires));
+            json.WriteString("transaction"u8, change.Transaction);
+            json.WriteEndObject();
+            json.Flush();
+            json.Reset();
+            _lines.Write("\n"u8);
+        }
+    }
+
+    private void AddBytes(Utf8JsonWriter json, string name, ReadOnlySpan<byte> bytes)
+    {
+        if (!text.IsHex && Utf8.IsValid(bytes))
+            json.WriteString(name, bytes);
+        else
+            json.WriteString(text.IsHex ? name : name + "_hex", Convert.ToHexStringLower(bytes));
+    }
+}

@@ -1,0 +1,139 @@
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Client;
+
+/// <summary>
+/// Answers questions about the past of keys. Each answer is whole, or a <see cref="PastException"/> says what is
+/// missing. docs/design/past.md explains it. Thread-safe.
+/// </summary>
+internal sealed class PastReader(IPastServers servers)
+{
+    /// <summary>As many changes as fit into the pages of the servers.</summary>
+    public const int WholePages = int.MaxValue;
+
+    /// <summary>The entry of a key at a moment; null if there was none.</summary>
+    public async Task<KvEntry?> GetAsync(byte[] key, Moment at, CancellationToken cancellation)
+    {
+        PastQuestion question = await BeginAsync(new PastKeys(key, IsExact: true), at, cancellation)
+            .ConfigureAwait(false);
+        int slot = ShardSlots.Of(key);
+        PastEnd end = await question.EndOfAsync(question.OwnerOf(slot)).ConfigureAwait(false);
+        if (await FindReplacementAsync(question, end, slot, cancellation).ConfigureAwait(false) is not var (from, next))
+            return (await new PastState(question).ReadAsync().ConfigureAwait(false)).SingleOrDefault();
+        var entries = new PastEntries();
+        entries.Apply(from);
+        var later = new PastChanges(question.Keys, [new PastRange(end.Log, next, end.Index)], isNewestFirst: false);
+        while (later.HasMore)
+            (await later.NextAsync(WholePages, true, cancellation).ConfigureAwait(false)).ForEach(entries.Apply);
+        return entries.At(end.TimeMicros).SingleOrDefault();
+    }
+
+    /// <summary>The entries with a prefix at a moment, in the order of their keys. It holds all in memory.</summary>
+    public async Task<List<KvEntry>> ListAsync(byte[] prefix, Moment at, CancellationToken cancellation)
+    {
+        PastQuestion question = await BeginAsync(new PastKeys(prefix, IsExact: false), at, cancellation)
+            .ConfigureAwait(false);
+        return await new PastState(question).ReadAsync().ConfigureAwait(false);
+    }
+
+    /// <summary>Begins to read a history.</summary>
+    /// <param name="keys">Of which keys.</param>
+    /// <param name="from">The first index or time; null: the beginning of the cluster.</param>
+    /// <param name="to">The last index, or the time before which it ends; null: now.</param>
+    /// <param name="isNewestFirst">The order.</param>
+    /// <param name="cancellation">Ends the wait.</param>
+    public async Task<PastChanges> OpenAsync(
+        PastKeys keys, Moment? from, Moment? to, bool isNewestFirst, CancellationToken cancellation)
+    {
+        if (from?.Index > to?.Index || from?.Time > to?.Time)
+            throw new PastException(PastError.InvalidMoment, $"the range begins at {from}, after its end", "Swap them");
+        await AwaitAsync(from, cancellation).ConfigureAwait(false);
+        PastQuestion question = await BeginAsync(keys, to, cancellation).ConfigureAwait(false);
+        question.Check(from);
+        List<PastRange> ranges = [];
+        foreach (ShardGroup? group in await question.FindGroupsAsync(from).ConfigureAwait(false))
+        {
+            PastEnd end = await question.EndOfAsync(group).ConfigureAwait(false);
+            ulong after = from?.Index - 1 ?? group?.JoinIndex ?? 0;
+            if (from?.Time is not null)
+                after = (await question.LocateAsync(end.Log, from, end.Index).ConfigureAwait(false)).Index;
+            ranges.Add(new PastRange(end.Log, after, end.Index));
+        }
+        return new PastChanges(keys, ranges, isNewestFirst);
+    }
+
+    /// <summary>The index of the first write at or after a time, for a watch of a prefix.</summary>
+    public async Task<ulong> FindIndexAsync(byte[] prefix, Moment time, CancellationToken cancellation)
+    {
+        PastQuestion question = await BeginAsync(new PastKeys(prefix, IsExact: false), time, cancellation)
+            .ConfigureAwait(false);
+        return question.Home is null
+            ? (await question.EndOfAsync(null).ConfigureAwait(false)).Index + 1
+            : throw new PastException(
+                PastError.InvalidMoment, "a watch of a sharded store can begin at a time only if it also ends",
+                "Add -to, or continue with -cursor");
+    }
+
+    /// <summary>Continues a history at its <see cref="PastChanges.Cursor"/>.</summary>
+    public async Task<PastChanges> ResumeAsync(PastKeys keys, string cursor, CancellationToken cancellation)
+    {
+        if (!PastChanges.TryParseCursor(cursor, out bool isNewestFirst, out var left))
+            throw new PastException(PastError.InvalidMoment, "the cursor is malformed", "Send it unchanged");
+        ShardLayout? layout = await servers.FindLayoutAsync(cancellation).ConfigureAwait(false);
+        List<PastRange> ranges = [];
+        foreach ((Guid cluster, (ulong after, ulong last)) in left.Where(one => one.Value.After < one.Value.Last))
+        {
+            ShardGroup? group = layout?.Map.Groups.FirstOrDefault(one => new Guid(one.ClusterId.Span) == cluster);
+            PastSources log = await servers.OpenAsync(group, keys.Bytes, Moment.FromIndex(last), cancellation)
+                .ConfigureAwait(false);
+            if (log.ClusterId != cluster)
+            {
+                throw new PastException(
+                    PastError.InvalidMoment, "the cursor is of another cluster", "Begin again without it");
+            }
+            ranges.Add(new PastRange(log, after, last));
+        }
+        return new PastChanges(keys, ranges, isNewestFirst);
+    }
+
+    // Reads backward to the last change that replaces the whole entry. Returns it with the index after which later
+    // changes begin; null if this log has none since the key last came here.
+    private static async Task<(PastChange Change, ulong Next)?> FindReplacementAsync(
+        PastQuestion question, PastEnd end, int slot, CancellationToken cancellation)
+    {
+        var earlier = new PastChanges(question.Keys, [new PastRange(end.Log, 0, end.Index)], isNewestFirst: true);
+        bool isLatest = true;
+        try
+        {
+            while (earlier.HasMore)
+            {
+                int limit = isLatest ? 1 : WholePages;
+                foreach (PastChange change in await earlier.NextAsync(limit, true, cancellation).ConfigureAwait(false))
+                {
+                    if (!question.IsPresentEpoch(slot, change.Command.Epoch))
+                        return null;
+                    if (change.ReplacesEntry)
+                        return (change, isLatest ? end.Index : change.Command.Index);
+                    isLatest = false;
+                }
+            }
+        }
+        catch (PastException error) when (error.Error == PastError.NotKept)
+        {
+            // A snapshot may have the key.
+        }
+        return null;
+    }
+
+    private async Task<PastQuestion> BeginAsync(PastKeys keys, Moment? until, CancellationToken cancellation)
+    {
+        await AwaitAsync(until, cancellation).ConfigureAwait(false);
+        ShardLayout? layout = await servers.FindLayoutAsync(cancellation).ConfigureAwait(false);
+        var question = new PastQuestion(servers, layout, keys, until, cancellation);
+        question.Check(until);
+        return question;
+    }
+
+    private Task AwaitAsync(Moment? moment, CancellationToken cancellation) =>
+        moment?.AwaitAsync(servers.Time, cancellation) ?? Task.CompletedTask;
+}

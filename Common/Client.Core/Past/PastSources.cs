@@ -1,0 +1,126 @@
+using Chorus.Common.Protocol;
+using Google.Protobuf;
+using State = Chorus.Common.Protocol.PastPage.Types.State;
+
+namespace Chorus.Common.Client;
+
+/// <summary>The logs of a store, as far as questions about its past need them.</summary>
+internal interface IPastServers
+{
+    TimeProvider Time { get; }
+
+    /// <summary>The present shard map; null if the store is not sharded.</summary>
+    ValueTask<ShardLayout?> FindLayoutAsync(CancellationToken cancellation);
+
+    /// <summary>Finds the servers of one log, and its end.</summary>
+    /// <param name="group">Null if the store is not sharded.</param>
+    /// <param name="key">A key or prefix that the caller may read.</param>
+    /// <param name="until">The end must not be before this moment, if that has come; null for now.</param>
+    /// <param name="cancellation">Ends the wait.</param>
+    ValueTask<PastSources> OpenAsync(ShardGroup? group, byte[] key, Moment? until, CancellationToken cancellation);
+}
+
+/// <summary>A server that has a log.</summary>
+/// <param name="Name">What a message calls it.</param>
+/// <param name="AskAsync">Sends it a query.</param>
+internal sealed record PastSource(string Name, Func<byte[], CancellationToken, ValueTask<ClientResult>> AskAsync);
+
+/// <summary>Asks the servers of one log in turn. A part of the log is lost only if all of them say so.</summary>
+/// <param name="clusterId">The cluster of the log.</param>
+/// <param name="end">Its last index when the question was asked.</param>
+/// <param name="sources">In the order in which they are asked.</param>
+/// <param name="time">The clock.</param>
+internal sealed class PastSources(Guid clusterId, ulong end, IReadOnlyList<PastSource> sources, TimeProvider time)
+{
+    private const long PauseMsMin = 10;
+    private const long PauseMsMax = 500;
+
+    public Guid ClusterId => clusterId;
+
+    public ulong End => end;
+
+    /// <summary>Null if the store is not sharded.</summary>
+    public ShardGroup? Group { get; init; }
+
+    /// <summary>How long a query waits for a server that is silent or behind.</summary>
+    public TimeSpan Patience { get; init; }
+
+    /// <summary>Whether the servers may be of a sharded store without the reader knowing.</summary>
+    public bool RefusesMoves { get; init; }
+
+    private string Place => Group is null ? "" : $" of group {Group.Name}";
+
+    /// <summary>The failure of a question to the servers of only one group.</summary>
+    public static PastException OneGroupOnly() => new(
+        PastError.InvalidMoment, "this is a sharded store, and the past of a key may be in the logs of several groups",
+        "Ask at the port of a replica, which asks the Loggers of all groups");
+
+    /// <summary>Returns a page that was read.</summary>
+    /// <exception cref="PastException">No server gives one.</exception>
+    /// <exception cref="ClientException">The caller may not read these keys.</exception>
+    public async ValueTask<PastPage> AskAsync(byte[] key, PastQuery query, CancellationToken cancellation)
+    {
+        query.ClusterId = ByteString.CopyFrom(clusterId == Guid.Empty ? [] : clusterId.ToByteArray());
+        byte[] command = new KvCommand
+        {
+            Operation = KvCommand.Types.Operation.Past,
+            Key = ByteString.CopyFrom(key),
+            Topic = query.ToByteString(),
+        }.ToByteArray();
+        long start = time.GetTimestamp();
+        for (long pauseMs = PauseMsMin; ; pauseMs = Math.Min(2 * pauseMs, PauseMsMax))
+        {
+            PastPage? earliest = null;
+            ClientResult? denial = null;
+            List<string> obstacles = [];
+            foreach (PastSource source in sources)
+            {
+                ClientResult result = await source.AskAsync(command, cancellation).ConfigureAwait(false);
+                cancellation.ThrowIfCancellationRequested();
+                PastPage? page = result.IsOk ? PastPage.Parser.ParseFrom(result.Payload.Span) : null;
+                if (page?.State == State.Read)
+                    return RefusesMoves && (page.HasMoves || page.SlotEpochs.Count > 0) ? throw OneGroupOnly() : page;
+                // A Logger may lack a grant that the replicas have, so the last source decides.
+                denial = result.IsDenied ? result : null;
+                if (page?.State != State.NotKept)
+                    obstacles.Add($"{source.Name} {ObstacleOf(page, result, command)}");
+                else if (earliest is null || page.Index < earliest.Index)
+                    earliest = page;
+            }
+            if (denial is { } denied)
+                throw new ClientException(denied);
+            if (obstacles.Count == 0)
+                throw NotKept(earliest!);
+            if (time.GetElapsedTime(start) >= Patience)
+                throw Unavailable(obstacles, earliest);
+            await Task.Delay(TimeSpan.FromMilliseconds(pauseMs), time, cancellation).ConfigureAwait(false);
+        }
+    }
+
+    private static string ObstacleOf(PastPage? page, in ClientResult result, byte[] command) => page?.State switch
+    {
+        State.Behind => "is behind",
+        not null => "has another log than the cluster",
+        _ when ReleasedTexts.SaysUnknownQuery(result.Code, result.Message, command) => "is older than 0.12.0",
+        _ => $"gives no answer ({result.Message})",
+    };
+
+    private PastException Unavailable(List<string> obstacles, PastPage? earliest) => new(
+        PastError.Unavailable,
+        $"the record{Place} cannot be read at present: {string.Join("; ", obstacles)}"
+            + (earliest is null ? "" : $". The other servers have it only from index {earliest.Index} on"),
+        "Check that the Loggers run, and that this machine reaches their transfer ports. Client doctor shows more");
+
+    private PastException NotKept(PastPage earliest)
+    {
+        Moment from = Group is null ? Moment.FromIndex(earliest.Index) : Moment.TimeOf(earliest.TimeMicros + 1);
+        return new PastException(
+            PastError.NotKept,
+            $"the record{Place} does not reach back so far: it begins at index {earliest.Index}, "
+                + Moment.TextOf(earliest.TimeMicros),
+            $"Ask for {from} or later. A Logger keeps everything from the time that it joins")
+        {
+            KeptFrom = from,
+        };
+    }
+}

@@ -1,0 +1,62 @@
+using Chorus.Common.Log;
+using Chorus.Common.Past;
+using Chorus.Common.Protocol;
+using Chorus.Common.Transfer;
+using Google.Protobuf;
+
+namespace Chorus.Common.Hosting;
+
+/// <summary>Answers PAST queries about one recording, one at a time, on the thread pool. Thread-safe.</summary>
+internal sealed class RecordedPast(IStorage storage, LogView view, FollowingView following, Func<string> stateBase)
+{
+    // Further queries are refused as overloaded, and their clients send them again.
+    private const int QueriesMax = 256;
+
+    private readonly PastLog _log = new(storage, view, stateBase);
+    private readonly Lock _lock = new();
+    private Task _last = Task.CompletedTask;
+    private int _waiting;
+
+    /// <summary>How long ago the Logger was known to have all committed records; null if it is not live.</summary>
+    public TimeSpan? Age => following.Newest is { State: "live", ContactAgeMicros: { } ageMicros } report
+        && view.Extent?.Limit.Index >= report.Commit
+            ? TimeSpan.FromMicroseconds(ageMicros + FollowingView.IntervalMicros)
+            : null;
+
+    /// <summary>Answers a command that its caller may send. The task does not fail.</summary>
+    public Task<Response> AnswerAsync(byte[] command)
+    {
+        lock (_lock)
+        {
+            if (_waiting >= QueriesMax)
+            {
+                return Task.FromResult(
+                    new Response { Code = Code.Overloaded, Message = "too many questions about the past are waiting" });
+            }
+            _waiting++;
+            Task<Response> answer = _last.ContinueWith(_ => Answer(command), TaskScheduler.Default);
+            _last = answer;
+            return answer;
+        }
+    }
+
+    private Response Answer(byte[] command)
+    {
+        try
+        {
+            // Its last records are writes that the cluster has lost, and whose indexes it has used again.
+            return following.Newest is { State: "diverged" or "ahead of sources" }
+                ? new Response { Payload = new PastPage { State = PastPage.Types.State.OtherLog }.ToByteString() }
+                : _log.Answer(command);
+        }
+        catch (Exception error)
+        {
+            return new Response { Code = Code.Internal, Message = error.Message };
+        }
+        finally
+        {
+            lock (_lock)
+                _waiting--;
+        }
+    }
+}
