@@ -1,4 +1,5 @@
 import { printError, refuseUnknown } from "./errors.js";
+import { entryAt, historyOf } from "./past.js";
 import { PendingWrites } from "./pending-writes.js";
 import { Reading } from "./reading.js";
 import { Servers } from "./servers.js";
@@ -13,6 +14,7 @@ import { work } from "./worker.js";
 import { isMistyped, messageLanes, writeOnce } from "./writes.js";
 
 /** @import { Handler } from "./job.js" */
+/** @import { HistoryOptions, Moment } from "./past.js" */
 /** @import { ReadOptions } from "./reading.js" */
 /** @import { SubscribeOptions } from "./subscription.js" */
 /** @import { Schedule } from "./transaction.js" */
@@ -95,11 +97,12 @@ export class Chorus {
   /**
    * Returns null if the key does not exist.
    * @param {string} key
-   * @param {{signal?: AbortSignal}} [options]
+   * @param {{at?: Moment, signal?: AbortSignal}} [options] With `at`, the key as it was then.
    */
   async get(key, options) {
-    const { signal, ...rest } = options ?? {};
+    const { at, signal, ...rest } = options ?? {};
     this.#warnOfUnknown("get", rest);
+    if (at !== undefined) return await entryAt(this.#servers, key, at, signal);
     const path = `/keys?details&key=${encodeURIComponent(key)}`;
     const isLong = path.length > PATH_LENGTH_MAX;
     const request = isLong ? { path: "/keys?details", body: JSON.stringify([`${key}`]), isRead: true } : { path };
@@ -134,6 +137,15 @@ export class Chorus {
       }
       start = page.headers.get("X-Chorus-More");
     }
+  }
+
+  /**
+   * The writes that have changed a key, for a loop with `for await`. Unlike a watch, it ends.
+   * @param {string} key
+   * @param {HistoryOptions} options
+   */
+  history(key, options = {}) {
+    return historyOf(this.#servers, key, options);
   }
 
   /**

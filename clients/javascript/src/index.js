@@ -5,6 +5,7 @@ export { makeJob, RecordedEffects } from "./testing.js";
 /** @typedef {import("./values.js").Change} Change */
 /** @typedef {import("./values.js").Entry} Entry */
 /** @typedef {import("./values.js").Message} Message */
+/** @typedef {import("./values.js").PastChange} PastChange */
 /** @typedef {import("./reading.js").Reading} Reading */
 /** @typedef {import("./subscribers.js").Subscribers} Subscribers */
 /** @typedef {import("./job.js").Job} Job */

@@ -63,16 +63,18 @@ export class Pages {
   }
 
   /**
-   * The pages from a place to the present end of the topic.
+   * The pages from a place to the present end of the topic, or to a time.
    * @param {string} from
+   * @param {string} [to]
    */
-  async *forwards(from) {
-    let page = await this.getAfterGaps({ from });
+  async *forwards(from, to) {
+    const limit = to === undefined ? {} : { to };
+    let page = await this.getAfterGaps({ from, ...limit });
     // A reader that is slower than the producers would be told for ever that there is more.
     const end = page.more ? await this.findEnd() : page.cursor;
     yield page;
     while (page.more && (!hasReached(page.cursor, end) || awaitsReplacements(page.cursor))) {
-      page = await this.getAfterGaps({ from: page.cursor });
+      page = await this.getAfterGaps({ from: page.cursor, ...limit });
       yield page;
     }
   }

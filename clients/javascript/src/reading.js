@@ -10,6 +10,7 @@ import { Message } from "./values.js";
 /**
  * @typedef {object} ReadOptions
  * @property {string | Date} [from] "start" (the default), a time, an age such as "10m", or a cursor.
+ * @property {string | Date} [to] A time or an age: it ends before the first message of that time.
  * @property {number} [last] In place of `from`: only this many of the newest messages, up to 10,000.
  * @property {string | null} [before] With `last`: the `earlier` of another read, for the messages before that one's.
  * @property {"optional"} [history] With `last`: does without trimmed messages while no Logger serves them.
@@ -33,16 +34,17 @@ export class Reading {
    * @param {string} topic
    * @param {ReadOptions} options
    */
-  constructor(servers, topic, { from, last, before, history, keys, match, ticket, onGap, signal, ...rest }) {
+  constructor(servers, topic, { from, to, last, before, history, keys, match, ticket, onGap, signal, ...rest }) {
     refuseUnknown(rest);
     checkHistory(history, last);
     const pages = new Pages(servers, topic, { keys, match, ticket, onGap, signal });
     this.#signal = signal;
     if (last === undefined) {
       if (before) throw new TypeError("before needs the option last, which says how many messages to read");
-      this.#open = async () => pages.forwards(placeOf(from) ?? "start");
+      this.#open = async () => pages.forwards(placeOf(from) ?? "start", placeOf(to));
     } else {
       checkLast(last, from);
+      if (to !== undefined) throw new TypeError("to cannot be used with last");
       this.#open = async () => [await readLast(pages, last, before, history)];
     }
   }

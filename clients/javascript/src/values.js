@@ -68,6 +68,32 @@ export class Change extends Stored {
     this.type = type;
     /** Another watch continues here with `from`. */
     this.cursor = cursor;
+    /** @type {number} As `get` gives it. Of two changes or entries of a key, the greater one is newer. */
+    this.version = fields.version ?? fields.index;
+    /** When it was written; null for the keys that come anew after a reset. */
+    this.time = fields.time ? new Date(fields.time) : null;
+    /** @type {string | null} The name of the key or token that wrote it, if the cluster has recorded one. */
+    this.writer = fields.writer ?? null;
+  }
+}
+
+/** A write in the history of a key. */
+export class PastChange extends Stored {
+  /** @param {Fields} fields */
+  constructor(fields) {
+    super(fields);
+    this.key = textIn(fields, "key") ?? "";
+    /** @type {string} "set", "delete", "expire", "increment", "touch", "append" or "prepend". */
+    this.type = fields.type;
+    /** @type {number} */
+    this.index = fields.index;
+    /** @type {number | null} That of the value that it wrote, if any. */
+    this.version = fields.version ?? null;
+    this.time = new Date(fields.time);
+    /** @type {string | null} The name of the key or token that wrote it, if the cluster has recorded one. */
+    this.writer = fields.writer ?? null;
+    /** @type {string} Is the same for exactly the changes of one transaction. */
+    this.transaction = fields.transaction;
   }
 }
 

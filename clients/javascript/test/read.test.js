@@ -181,3 +181,37 @@ test("a read and a subscription with optional history get the last messages", as
   assert.equal(await nextValue(messages), "one");
   await messages.return();
 });
+
+test("the past of a key has its values, and no refused write", async () => {
+  const key = unique();
+  await chorus.set(key, "1");
+  const first = await chorus.get(key);
+  await assert.rejects(chorus.transaction((steps) => steps.ifVersion(key, first.version + 1e6).set(key, "refused")));
+  await chorus.transaction((steps) => steps.set(key, "2").set(`${key}/b`, "3"));
+  await chorus.delete(key);
+  const changes = [];
+  for await (const change of chorus.history(key, { isPrefix: true, newestFirst: true })) changes.push(change);
+  assert.deepEqual(
+    changes.map(({ type, value }) => `${type} ${value}`),
+    ["delete null", "set 3", "set 2", "set 1"],
+  );
+  assert.equal(changes[1].transaction, changes[2].transaction);
+  assert.equal((await chorus.get(key, { at: first.version })).value, "1");
+  assert.equal(await chorus.get(key, { at: first.version - 1 }), null);
+  assert.equal(await chorus.get(key, { at: new Date(Date.now() + 5) }), null);
+  await assert.rejects(chorus.get(key, { at: "2099-01-01" }), { code: "bad_request" });
+  for await (const change of chorus.watch(key, { from: `${first.version - 1}` })) {
+    assert.deepEqual([change.version, change.time], [first.version, changes[3].time]);
+    break;
+  }
+});
+
+test("a read ends before a time", async () => {
+  const topic = unique();
+  await chorus.publish(topic, "early");
+  const to = new Date(Date.now() + 5);
+  // The server responds only when that time has come.
+  assert.deepEqual(await valuesOf(chorus.read(topic, { to })), ["early"]);
+  await chorus.publish(topic, "late");
+  assert.deepEqual(await valuesOf(chorus.read(topic, { to })), ["early"]);
+});

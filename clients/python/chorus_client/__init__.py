@@ -4,6 +4,7 @@ from ._async_client import AsyncChorus
 from ._client import Chorus
 from ._errors import ChorusError, RejectJob
 from ._job import Job
+from ._past import PastChange
 from ._reading import AsyncReading, Reading
 from ._subscribers import Subscribers
 from ._subscription import StreamMessage
@@ -21,6 +22,7 @@ __all__ = [
     "Entry",
     "Job",
     "Message",
+    "PastChange",
     "Place",
     "Reading",
     "RecordedEffects",

@@ -2,7 +2,7 @@ import asyncio
 import threading
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager, closing
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Literal, TypeVar
 
 from ._calls import Listing, create_topic, get
@@ -10,6 +10,7 @@ from ._errors import ChorusError
 from ._job import Handler, Queue
 from ._keyring import Folder, read_keyring
 from ._pages import Pages, filter_of
+from ._past import History, Moment, PastChange, entry_at
 from ._reading import AsyncReading
 from ._servers import Servers, Tls, context_of, urls_of
 from ._stream import Stream
@@ -70,9 +71,9 @@ class AsyncChorus:
         finally:
             await self._runtime.close()
 
-    async def get(self, key: str) -> Entry | None:
-        """Returns None if the key does not exist."""
-        return await get(self._servers, key)
+    async def get(self, key: str, *, at: Moment | None = None) -> Entry | None:
+        """Returns None if the key does not exist. With `at`, the key as it was at that time or index."""
+        return await (get(self._servers, key) if at is None else entry_at(self._servers, key, at))
 
     async def list(
         self, prefix: str = "", *, after: str | None = None, limit: int | None = None
@@ -82,6 +83,21 @@ class AsyncChorus:
         while listing.has_more():
             for entry in await listing.next_page():
                 yield entry
+
+    async def history(
+        self,
+        key: str,
+        *,
+        is_prefix: bool = False,
+        from_: Moment | None = None,
+        to: Moment | None = None,
+        newest_first: bool = False,
+    ) -> AsyncIterator[PastChange]:
+        """The writes that have changed a key. Unlike a watch, the loop over them ends."""
+        history = History(self._servers, key, is_prefix, from_, to, newest_first)
+        while history.has_more:
+            for change in await history.next_page():
+                yield change
 
     def watch(
         self,
@@ -197,6 +213,7 @@ class AsyncChorus:
         topic: str,
         *,
         from_: str | datetime | None = None,
+        to: datetime | timedelta | str | None = None,
         last: int | None = None,
         history: Literal["optional"] | None = None,
         before: str | None = None,
@@ -207,7 +224,7 @@ class AsyncChorus:
     ) -> AsyncReading:
         """The messages that a topic has now. Unlike a subscription, the loop over them ends."""
         pages = Pages(self._servers, topic, filter_of(keys, match), ticket, on_gap)
-        return AsyncReading(pages, from_, last, before, history)
+        return AsyncReading(pages, from_, last, before, history, to)
 
     def subscribe(
         self,

@@ -1,7 +1,7 @@
 import threading
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Literal, TypeVar
 
 from ._calls import Listing, create_topic, get
@@ -9,6 +9,7 @@ from ._errors import ChorusError
 from ._job import Handler, Queue
 from ._keyring import Folder, read_keyring
 from ._pages import Pages, filter_of
+from ._past import History, Moment, PastChange, entry_at
 from ._reading import Reading
 from ._runtime import Stopped
 from ._servers import Servers, Tls, context_of, urls_of
@@ -64,15 +65,35 @@ class Chorus:
         """Closes each connection once it is idle, without waiting. Streams go on, and later calls still work."""
         self._runtime.close()
 
-    def get(self, key: str) -> Entry | None:
-        """Returns None if the key does not exist."""
-        return complete(get(self._servers, key))
+    def get(self, key: str, *, at: Moment | None = None) -> Entry | None:
+        """Returns None if the key does not exist. With `at`, the key as it was at that time or index."""
+        return complete(get(self._servers, key) if at is None else entry_at(self._servers, key, at))
 
     def list(self, prefix: str = "", *, after: str | None = None, limit: int | None = None) -> Iterator[Entry]:
         """The keys with a prefix, in order, beginning after the key `after`."""
         listing = Listing(self._servers, prefix, after, limit)
         while listing.has_more():
             yield from complete(listing.next_page())
+
+    def history(
+        self,
+        key: str,
+        *,
+        is_prefix: bool = False,
+        from_: Moment | None = None,
+        to: Moment | None = None,
+        newest_first: bool = False,
+    ) -> Iterator[PastChange]:
+        """The writes that have changed a key. Unlike a watch, the loop over them ends.
+
+        Args:
+            is_prefix: Includes all keys that begin with `key`.
+            from_: The first index or time, or an age such as "10m". The default is the beginning of the cluster.
+            to: The last index, or the time before which it ends. The default is now.
+        """
+        history = History(self._servers, key, is_prefix, from_, to, newest_first)
+        while history.has_more:
+            yield from complete(history.next_page())
 
     def watch(
         self,
@@ -220,6 +241,7 @@ class Chorus:
         topic: str,
         *,
         from_: str | datetime | None = None,
+        to: datetime | timedelta | str | None = None,
         last: int | None = None,
         history: Literal["optional"] | None = None,
         before: str | None = None,
@@ -232,6 +254,7 @@ class Chorus:
 
         Args:
             from_: "start" (the default), a time, an age such as "10m", or a cursor.
+            to: A time or an age: it ends before the first message of that time.
             last: In place of `from_`: only this many of the newest messages, up to 10,000.
             history: "optional" lets `last` do without trimmed messages while no Logger serves them.
             before: With `last`: the `earlier` of another read, for the messages before that one's.
@@ -241,7 +264,7 @@ class Chorus:
             on_gap: Accepts that retention has removed messages. Otherwise that raises.
         """
         pages = Pages(self._servers, topic, filter_of(keys, match), ticket, on_gap)
-        return Reading(pages, from_, last, before, history)
+        return Reading(pages, from_, last, before, history, to)
 
     def subscribe(
         self,

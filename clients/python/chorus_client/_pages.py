@@ -102,16 +102,17 @@ class Pages:
 
 
 class Forwards:
-    """The pages from a place to the present end of the topic."""
+    """The pages from a place to the present end of the topic, or to a time."""
 
-    def __init__(self, pages: Pages, place: str) -> None:
+    def __init__(self, pages: Pages, place: str, to: str | None = None) -> None:
         self.cursor = place
         self.has_more = True
         self._pages = pages
         self._end = ""
+        self._limit = {} if to is None else {"to": to}
 
     async def next_page(self) -> list[Fields]:
-        page = await self._pages.get_after_gaps({"from": self.cursor})
+        page = await self._pages.get_after_gaps({"from": self.cursor, **self._limit})
         self.cursor = page["cursor"]
         self.has_more = page["more"]
         if self.has_more:

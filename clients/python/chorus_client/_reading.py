@@ -5,20 +5,30 @@ from datetime import datetime
 
 from ._last import check_history, check_last, read_last
 from ._pages import Forwards, Pages, place_of
+from ._past import Moment, text_of_moment
 from ._threads import complete
 from ._values import Message
 
 
 class BaseReading:
     def __init__(
-        self, pages: Pages, from_: str | datetime | None, last: int | None, before: str | None, history: str | None
+        self,
+        pages: Pages,
+        from_: str | datetime | None,
+        last: int | None,
+        before: str | None,
+        history: str | None,
+        to: Moment | None = None,
     ) -> None:
         check_history(history, last)
         if last is not None:
             check_last(last, from_)
         elif before:
             raise ValueError("before needs the option last, which says how many messages to read")
+        if last is not None and to is not None:
+            raise ValueError("to cannot be used with last")
         self._pages = pages
+        self._to = None if to is None else text_of_moment("to", to)
         self._from = place_of(from_, "start")
         self._last = last
         self._before = before
@@ -51,7 +61,7 @@ class Reading(BaseReading):
             yield from map(Message, span.messages)
             self._cursors = span.earlier, span.cursor
         else:
-            forwards = Forwards(self._pages, self._from)
+            forwards = Forwards(self._pages, self._from, self._to)
             while forwards.has_more:
                 yield from map(Message, complete(forwards.next_page()))
             self._cursors = None, forwards.cursor
@@ -68,7 +78,7 @@ class AsyncReading(BaseReading):
                 yield Message(fields)
             self._cursors = span.earlier, span.cursor
         else:
-            forwards = Forwards(self._pages, self._from)
+            forwards = Forwards(self._pages, self._from, self._to)
             while forwards.has_more:
                 for fields in await forwards.next_page():
                     yield Message(fields)

@@ -67,7 +67,11 @@ class Message(Stored):
         self.headers = {text_in(one, "name") or "": text_in(one, "value") for one in fields.get("headers", [])}
         self.partition: int = fields["partition"]
         self.offset: int = fields["offset"]
-        self.time = datetime.fromisoformat(fields["time"].replace("Z", "+00:00"))
+        self.time = time_of(fields["time"])
+
+
+def time_of(text: str) -> datetime:
+    return datetime.fromisoformat(text.replace("Z", "+00:00"))
 
 
 def text_in(fields: Fields, name: str) -> str | None:

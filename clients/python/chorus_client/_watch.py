@@ -7,7 +7,7 @@ from ._callbacks import call, refuse_async
 from ._errors import ChorusError
 from ._servers import Servers
 from ._stream import Event, Stream
-from ._values import Fields, Stored, escape, is_hidden_marker, text_in
+from ._values import Fields, Stored, escape, is_hidden_marker, text_in, time_of
 
 # A position in no cluster's log. A watch that is cut off while it gets all keys anew resumes here, and is reset again.
 NOWHERE = "ffffffff-ffff-ffff-ffff-ffffffffffff/0/0000000000000000"
@@ -19,6 +19,9 @@ class Change(Stored):
     Attributes:
         type: "set", "delete", "expire", "touch", "append" or "prepend".
         cursor: Another watch continues here with `from_`.
+        version: As `get` gives it. Of two changes or entries of a key, the greater one is newer.
+        time: When it was written; None for the keys that come anew after a reset.
+        writer: The name of the key or token that wrote it, if the cluster has recorded one.
     """
 
     def __init__(self, fields: Fields, type_: str, cursor: str) -> None:
@@ -26,6 +29,9 @@ class Change(Stored):
         self.key = text_in(fields, "key") or ""
         super().__init__(fields)
         self.cursor = cursor
+        self.version: int = fields.get("version", fields.get("index", 0))
+        self.time = time_of(fields["time"]) if "time" in fields else None
+        self.writer: str | None = fields.get("writer")
 
 
 class Watch(Stream[Change]):
