@@ -97,6 +97,7 @@ function openKey(page, name) {
       ["Version", entry.version],
       ["Expires", entry.expires ? exactTime(entry.expires) : "never"],
       ["Flags", entry.flags],
+      ["History", link(addressOf(["history"], { key: name }), "Who changed it, and when")],
     );
     return [summary, valueViewer("Value", fieldOf(entry, "value"))];
   }
