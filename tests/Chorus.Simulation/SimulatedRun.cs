@@ -171,6 +171,7 @@ internal sealed class SimulatedRun
         Await("everybody converges again", ConvergenceMicros, HasConverged);
         CompareStates();
         _context.History.CheckLinearizable();
+        Past.PastAudit.Run(_cluster);
     }
 
     private void RunUntil(long micros)

@@ -33,11 +33,14 @@ internal enum Situation : byte
     SegmentsSkipped,
     SkippedSegmentDamaged,
     FileHung,
+    PastAnswered,
+    PastNotKept,
 
     // In sharded runs.
     SlotsServedByTarget,
     KeysMoved,
     KeysReturned,
+    PastOfMovedKeyAnswered,
     MoveGivenUp,
     CopyRepeatedAfterRelease,
     TargetWaitedForItsClock,

@@ -71,6 +71,8 @@ internal sealed class LoggerProcess : IMachineProcess
 
     public SimulatedDisk Disk { get; }
 
+    public LogView View => _view;
+
     /// <summary>Last index that it has made durable.</summary>
     public ulong Durable => _recorder?.DurableIndex.Value ?? 0;
 

@@ -151,6 +151,8 @@ internal sealed class Process : IMachineProcess
 
     public SimulatedDisk Disk { get; }
 
+    public LogView View => _view;
+
     public Replica Replica { get; private set; } = null!;
 
     public CheckedStateMachine StateMachine { get; private set; } = null!;

@@ -88,6 +88,7 @@ internal sealed class ShardedRun
         _store.Await("all replicas converge", () => _store.Groups.All(group => group.HasConverged));
         _store.Await("the subscriber gets all changes", () => subscriber?.HasAll != false);
         subscriber?.Check();
+        Past.ShardedPastAudit.Run(_store);
     }
 
     // After a restore, a group that has left may name only clusters that are gone.
