@@ -79,6 +79,9 @@ internal sealed class Scenario(Run run, World world)
                     world.Clusters.Select(cluster => new HealthViews(run, world.Programs, cluster).ExpectGreenAsync()));
             }
         }
+        run.Say("the past");
+        var past = new PastCheck(run, world);
+        await past.PlayAsync();
         run.Say("verifying");
         await run.AllAsync(
             VerifyAsync(watchers), world.Logger.VerifyAsync(),
@@ -86,6 +89,7 @@ internal sealed class Scenario(Run run, World world)
 
         run.Say("backup and restore");
         await RestoreAsync(watchers);
+        await past.VerifyRestoredAsync();
         await using (StartCallers())
             await run.PauseAsync(1500);
         await VerifyAsync(watchers);

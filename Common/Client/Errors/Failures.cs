@@ -18,6 +18,7 @@ internal static class Failures
     {
         ChorusException known => known,
         AggregateException { InnerExceptions: [var only] } => Explain(only),
+        PastException { Error: PastError.InvalidMoment } past => ChorusException.Usage(past.Why, past.Cure),
         PastException past => new ChorusException(
             past.Error == PastError.Unavailable ? ExitCodes.Unreachable : ExitCodes.Failed, past.Code, past.Why,
             past.Cure, past),

@@ -9,7 +9,7 @@ import { button, empty, heading, link, problemBox } from "./parts/page.js";
 import * as allTimers from "./views/all-timers.js";
 import * as consumer from "./views/consumer.js";
 import * as consumers from "./views/consumers.js";
-import * as history from "./views/history.js";
+import * as keyHistory from "./views/history.js";
 import * as jobs from "./views/jobs.js";
 import * as keys from "./views/keys.js";
 import * as overview from "./views/overview.js";
@@ -28,7 +28,7 @@ const SECTIONS = [
   { name: "jobs", label: "Jobs", views: { 1: queues, 3: jobs }, at: ["store"] },
   { name: "timers", label: "Timers", views: { 1: allTimers }, at: ["store"] },
   { name: "keys", label: "Keys", views: { 1: keys }, at: ["store"] },
-  { name: "history", label: "History", views: { 1: history }, at: ["store", "archive"] },
+  { name: "history", label: "History", views: { 1: keyHistory }, at: ["store", "archive"] },
 ];
 
 // DiskStorage and custom state machines serve no data by HTTP, and have no /access.

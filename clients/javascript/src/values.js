@@ -69,7 +69,7 @@ export class Change extends Stored {
     /** Another watch continues here with `from`. */
     this.cursor = cursor;
     /** @type {number} As `get` gives it. Of two changes or entries of a key, the greater one is newer. */
-    this.version = fields.version ?? fields.index;
+    this.version = fields.version ?? fields.index ?? 0;
     /** When it was written; null for the keys that come anew after a reset. */
     this.time = fields.time ? new Date(fields.time) : null;
     /** @type {string | null} The name of the key or token that wrote it, if the cluster has recorded one. */

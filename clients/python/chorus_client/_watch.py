@@ -29,7 +29,7 @@ class Change(Stored):
         self.key = text_in(fields, "key") or ""
         super().__init__(fields)
         self.cursor = cursor
-        self.version: int = fields.get("version", fields.get("index", 0))
+        self.version: int = fields.get("version") or fields.get("index") or 0
         self.time = time_of(fields["time"]) if "time" in fields else None
         self.writer: str | None = fields.get("writer")
 

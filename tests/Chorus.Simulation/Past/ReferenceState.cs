@@ -20,7 +20,7 @@ internal sealed class ReferenceState(AppliedLog applied)
     public byte[] NextCommand => applied.TryGet(Next!.Value.Index, out AppliedLog.Applied known) ? known.Command : [];
 
     /// <summary>Compares an answer with entries of the state machine.</summary>
-    /// <param name="versionsFrom">Reads gave older values another version than the index of their write.</param>
+    /// <remarks>Before <paramref name="versionsFrom"/>, a version was not the index of the write.</remarks>
     public static void Compare(IEnumerable<KvEntry> answer, IEnumerable<KvEntry> right, ulong versionsFrom, string what)
     {
         string TextOf(IEnumerable<KvEntry> entries) => string.Join(", ", entries.Select(

@@ -56,6 +56,8 @@ public sealed class GuardedServer : ICollectionFixture<GuardedServer>, IDisposab
 
     internal KeyFolder Keys { get; }
 
+    internal string Folder => Path.Combine(_folder.Path, "a");
+
     internal string KafkaAddress => $"127.0.0.1:{_ports[2]}";
 
     internal ReplicaProcess Process { get; }

@@ -1,6 +1,6 @@
 // The difference between two texts, by words.
 
-const WORD = /[\p{L}\p{N}_.]+|\s+|[^]/gu;
+const WORD = /[\p{L}\p{N}_.]+|\s+|./gu;
 
 // Time and memory grow with the product of the lengths. Beyond this, all that lies between the common ends differs.
 const PAIRS_MAX = 1_000_000;

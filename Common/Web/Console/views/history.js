@@ -16,7 +16,11 @@ const CONTEXT_CHARACTERS = 60;
 export function show(page) {
   // The address has the key as the API takes it, with other bytes than these escaped.
   const name = /^[\w.~%-]+$/.test(page.params.key ?? "") ? page.params.key : "";
-  const body = h("div", { class: "card flush" }, empty(name ? "Loading…" : "Enter a key to see who changed it, and when."));
+  const body = h(
+    "div",
+    { class: "card flush" },
+    empty(name ? "Loading…" : "Enter a key to see who changed it, and when."),
+  );
   const end = h("div");
   page.root.append(heading("History"), toolbar(name), body, end);
   const changes = [];
