@@ -69,6 +69,10 @@ public sealed class PastChange
         _ => false,
     };
 
+    /// <summary>Whether a change is an increment that gives a new key neither flags nor an expiry.</summary>
+    internal static bool IsPlainIncrement(ChangedKey change) =>
+        change is { Operation: KvOperation.Increment, Flags: 0, ExpiresMs: 0 };
+
     internal PastException ToUnknownOutcome() => new(
         PastError.OutcomeUnknown,
         $"the log does not say whether the conditional write at index {Index}, {Moment.TextOf(Command.TimeMicros)}, "

@@ -7,7 +7,11 @@ namespace Chorus.Common.Client;
 internal sealed record PastRange(PastSources Log, ulong After, ulong Last);
 
 /// <summary>The keys that a question is about: one, or all that begin with these bytes.</summary>
-internal sealed record PastKeys(byte[] Bytes, bool IsExact);
+internal sealed record PastKeys(byte[] Bytes, bool IsExact)
+{
+    /// <summary>See <see cref="PastQuery.WithoutIncrements"/>.</summary>
+    public bool WithoutIncrements { get; init; }
+}
 
 /// <summary>
 /// Reads the changes in fixed ranges of one or more logs, merged by time. A move never lets time go back for its keys,
@@ -20,8 +24,11 @@ internal sealed class PastChanges(PastKeys keys, IEnumerable<PastRange> ranges, 
     /// <summary>Whether a part of the ranges is left. It may have no changes.</summary>
     public bool HasMore => Array.Exists(_streams, stream => !stream.IsDone);
 
-    /// <summary>What is left of the ranges, for <see cref="TryParseCursor"/>.</summary>
-    public string Cursor => (isNewestFirst ? "n" : "o") + string.Concat(_streams.Select(
+    /// <summary>What is left of each range.</summary>
+    public IEnumerable<PastRange> Left => _streams.Select(one => new PastRange(one.Log, one.After, one.Last));
+
+    /// <summary>The same as text, for <see cref="TryParseCursor"/>.</summary>
+    public string Cursor => (isNewestFirst ? "n" : "o") + string.Concat(Left.Select(
         one => string.Create(CultureInfo.InvariantCulture, $"_{one.Log.ClusterId:N}.{one.After}.{one.Last}")));
 
     /// <summary>Reads a cursor; false if the text is none.</summary>
@@ -71,6 +78,7 @@ internal sealed class PastChanges(PastKeys keys, IEnumerable<PastRange> ranges, 
         var query = new PastQuery
         {
             Exact = keys.IsExact,
+            WithoutIncrements = keys.WithoutIncrements,
             AfterIndex = stream.After,
             LastIndex = stream.Last,
             NewestFirst = isNewestFirst,

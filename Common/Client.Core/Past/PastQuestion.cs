@@ -29,6 +29,13 @@ internal sealed class PastQuestion(
     /// <summary>The group whose log begins with the whole store.</summary>
     public ShardGroup? Home => layout?.Home;
 
+    /// <summary>A range whose changes make no difference to the answer; null if none is known.</summary>
+    public PastRange? Skipped { get; set; }
+
+    /// <summary>Reads the changes in some ranges, the oldest first, without <see cref="Skipped"/>.</summary>
+    public PastChanges ChangesIn(IEnumerable<PastRange> ranges) =>
+        new(keys, ranges.SelectMany(WithoutSkipped), isNewestFirst: false);
+
     public ShardGroup? OwnerOf(int slot) => layout?.Group(layout[slot].Owner);
 
     /// <summary>Whether a slot has stayed with its owner ever since an epoch.</summary>
@@ -85,6 +92,17 @@ internal sealed class PastQuestion(
         };
         PastPage page = await log.AskAsync(keys.Bytes, query, cancellation).ConfigureAwait(false);
         return new PastEnd(log, page.Index, Math.Max(page.TimeMicros, moment.TimeMicros));
+    }
+
+    private PastRange[] WithoutSkipped(PastRange range)
+    {
+        if (range.Log != Skipped?.Log)
+            return [range];
+        return
+        [
+            range with { Last = Math.Min(range.Last, Skipped.After) },
+            range with { After = Math.Max(range.After, Skipped.Last) },
+        ];
     }
 
     // A group that had slots at that moment and has none now has handed them to a present group since.

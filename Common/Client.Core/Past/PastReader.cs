@@ -22,7 +22,7 @@ internal sealed class PastReader(IPastServers servers)
             return (await new PastState(question).ReadAsync().ConfigureAwait(false)).SingleOrDefault();
         var entries = new PastEntries();
         entries.Apply(from);
-        var later = new PastChanges(question.Keys, [new PastRange(end.Log, next, end.Index)], isNewestFirst: false);
+        PastChanges later = question.ChangesIn([new PastRange(end.Log, next, end.Index)]);
         while (later.HasMore)
             (await later.NextAsync(WholePages, true, cancellation).ConfigureAwait(false)).ForEach(entries.Apply);
         return entries.At(end.TimeMicros).SingleOrDefault();
@@ -101,7 +101,7 @@ internal sealed class PastReader(IPastServers servers)
     private static async Task<(PastChange Change, ulong Next)?> FindReplacementAsync(
         PastQuestion question, PastEnd end, int slot, CancellationToken cancellation)
     {
-        var earlier = new PastChanges(question.Keys, [new PastRange(end.Log, 0, end.Index)], isNewestFirst: true);
+        PastChanges earlier = Backward(question.Keys, end.Log, end.Index);
         bool isLatest = true;
         try
         {
@@ -114,6 +114,14 @@ internal sealed class PastReader(IPastServers servers)
                         return null;
                     if (change.ReplacesEntry)
                         return (change, isLatest ? end.Index : change.Command.Index);
+                    // If the slot has moved, another log may have changes between two of this one.
+                    if (isLatest && question.IsPresentEpoch(slot, 0) && !change.Command.OutcomeUnknown
+                        && PastChange.IsPlainIncrement(change.Change))
+                    {
+                        question.Skipped = await FindIncrementsAsync(question, end.Log, change.Command.Index - 1)
+                            .ConfigureAwait(false);
+                        earlier = Backward(question.Keys, end.Log, question.Skipped.After);
+                    }
                     isLatest = false;
                 }
             }
@@ -124,6 +132,29 @@ internal sealed class PastReader(IPastServers servers)
         }
         return null;
     }
+
+    // Finds the range up to an index in which the key was only incremented. An increment carries its sum, and keeps the
+    // flags and the expiry, so the last of a run has the same effect as the whole run.
+    private static async Task<PastRange> FindIncrementsAsync(PastQuestion question, PastSources log, ulong last)
+    {
+        PastChanges others = Backward(question.Keys with { WithoutIncrements = true }, log, last);
+        try
+        {
+            while (others.HasMore)
+            {
+                if (await others.NextAsync(1, true, question.Cancellation).ConfigureAwait(false) is [var other, ..])
+                    return new PastRange(log, other.Command.Index, last);
+            }
+        }
+        catch (PastException error) when (error.Error == PastError.NotKept)
+        {
+            // The run reaches back as far as the record.
+        }
+        return new PastRange(log, others.Left.Single().Last, last);
+    }
+
+    private static PastChanges Backward(PastKeys keys, PastSources log, ulong last) =>
+        new(keys, [new PastRange(log, 0, last)], isNewestFirst: true);
 
     private async Task<PastQuestion> BeginAsync(PastKeys keys, Moment? until, CancellationToken cancellation)
     {

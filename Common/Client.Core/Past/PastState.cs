@@ -31,7 +31,7 @@ internal sealed class PastState(PastQuestion question)
             await LoadAsync(origin).ConfigureAwait(false);
         IEnumerable<PastRange> ranges =
             _origins.Values.Select(origin => new PastRange(origin.End.Log, origin.First.Index, origin.End.Index));
-        var changes = new PastChanges(question.Keys, ranges, isNewestFirst: false);
+        PastChanges changes = question.ChangesIn(ranges);
         while (changes.HasMore)
             Apply(await changes.NextAsync(PastReader.WholePages, true, question.Cancellation).ConfigureAwait(false));
         return _entries.At(_origins.Values.Max(origin => origin.End.TimeMicros));

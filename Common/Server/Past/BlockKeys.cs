@@ -34,6 +34,9 @@ internal readonly struct BlockKeys
 
     public static uint HashOf(ReadOnlySpan<byte> key) => Crc32C.Compute(key);
 
+    /// <summary>Stands for a key in its plain increments, so that a search can pass over those of a counter.</summary>
+    public static uint IncrementHashOf(ReadOnlySpan<byte> key) => ~HashOf(key);
+
     /// <summary>False only if the key is not among them.</summary>
     public bool MayHave(uint hash)
     {

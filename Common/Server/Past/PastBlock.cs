@@ -63,10 +63,17 @@ internal readonly struct PastBlock
     {
         if (command.Operation != KvCommand.Types.Operation.Edit)
         {
-            hashes.Add(BlockKeys.HashOf(command.Key));
+            hashes.Add(HashOf(command.Key, command.Operation == KvCommand.Types.Operation.Increment));
             return;
         }
         for (var steps = new KvEditReader(command.Bytes); steps.Read();)
-            hashes.Add(BlockKeys.HashOf(steps.Step.Key));
+        {
+            KvEditView step = steps.Step;
+            bool isPlain = step is { Edit: KvEdit.Add or KvEdit.Subtract, Flags: 0 } && step.ExpiryAt(0) == 0;
+            hashes.Add(HashOf(step.Key, isPlain));
+        }
     }
+
+    private static uint HashOf(ReadOnlySpan<byte> key, bool isPlainIncrement) =>
+        isPlainIncrement ? BlockKeys.IncrementHashOf(key) : BlockKeys.HashOf(key);
 }

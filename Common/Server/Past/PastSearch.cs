@@ -16,6 +16,7 @@ internal sealed class PastSearch(PastIndex index, LogExtent extent, byte[] key, 
 
     private readonly PastPage _page = new() { AfterIndex = query.AfterIndex, LastIndex = query.LastIndex };
     private readonly uint _hash = BlockKeys.HashOf(key);
+    private readonly uint _incrementHash = BlockKeys.IncrementHashOf(key);
     private int _pageBytes;
 
     private bool IsFull => _pageBytes >= PageBytes || (query.Limit > 0 && _page.Commands.Count >= query.Limit);
@@ -40,8 +41,7 @@ internal sealed class PastSearch(PastIndex index, LogExtent extent, byte[] key, 
     {
         _page.HasMoves |= block.HasMoves;
         List<ChangedCommand> found = [];
-        bool mayHaveKey = query.Exact ? block.Keys.MayHave(_hash) : !block.Keys.IsEmpty;
-        ulong? undecided = mayHaveKey || block.HasUnreadable ? Collect(block, found) : null;
+        ulong? undecided = MayHaveKey(block.Keys) || block.HasUnreadable ? Collect(block, found) : null;
         if (query.NewestFirst)
         {
             if (undecided is not null)
@@ -59,6 +59,10 @@ internal sealed class PastSearch(PastIndex index, LogExtent extent, byte[] key, 
         Pass(query.NewestFirst ? block.First : (undecided - 1) ?? block.Last);
         return undecided is null;
     }
+
+    private bool MayHaveKey(in BlockKeys keys) => query.Exact
+        ? keys.MayHave(_hash) || (!query.WithoutIncrements && keys.MayHave(_incrementHash))
+        : !keys.IsEmpty;
 
     private void Pass(ulong passed)
     {
@@ -82,7 +86,9 @@ internal sealed class PastSearch(PastIndex index, LogExtent extent, byte[] key, 
         }
         while (reader.TryTakeRecord(out ChangeRecord record))
         {
-            if (record.Step is null && ChangesCodec.Encode(record, key, query.Exact) is { } command)
+            if (record.Step is not null || ChangesCodec.Encode(record, key, query.Exact) is not { } command)
+                continue;
+            if (!query.WithoutIncrements || !PastChange.IsPlainIncrement(command.Keys[0]))
                 found.Add(command);
         }
         return reader.WaitsFor?.Behind.Index.Value;

@@ -52,6 +52,37 @@ public sealed class PastTests : IDisposable
     }
 
     [Fact]
+    public async Task A_counter_keeps_the_flags_and_the_expiry_that_it_had_before_its_increments()
+    {
+        using var replica = new RunningReplica("a", Folder("a"));
+        var kv = new KvClient(replica.Caller);
+        var reader = new PastReader(new PastServers(replica.Caller));
+        var random = new Random(1);
+        byte[] key = "n"u8.ToArray();
+        var add = new KeyEdit(key, KvEdit.Add) { Value = "1"u8.ToArray(), Delta = 2 };
+        KeyEdit[] edits =
+        [
+            add,
+            add with { Flags = 7, Lifetime = TimeSpan.FromHours(1) },
+            new(key, KvEdit.Put) { Value = "5"u8.ToArray(), Flags = 3 },
+            new(key, KvEdit.Touch) { Lifetime = TimeSpan.FromHours(2) },
+            new(key, KvEdit.Delete),
+        ];
+
+        for (int i = 0; i < 150; i++)
+        {
+            bool isIncrement = i < 3 || random.Next(3) > 0;
+            ClientResult written =
+                await (isIncrement ? kv.IncrementAsync("n", 1) : kv.EditAsync(edits[random.Next(edits.Length)]));
+            ClientResult read =
+                await replica.Caller.ReadAsync(KvClient.Encode(KvCommand.Types.Operation.Read, key, default));
+            KvEntry? right = read.IsOk ? KvEntry.Parser.ParseFrom(read.Payload.Span) : null;
+            KvEntry? past = await reader.GetAsync(key, Moment.FromIndex(written.Index), default);
+            Assert.Equal((right?.Value, right?.Flags, right?.ExpiresMs), (past?.Value, past?.Flags, past?.ExpiresMs));
+        }
+    }
+
+    [Fact]
     public async Task A_logger_answers_for_what_the_replica_has_cut_and_without_it_nothing_passes_for_a_missing_key()
     {
         using var replica = new RunningReplica("a", Folder("a"), change: RunningReplica.CutsLog);
