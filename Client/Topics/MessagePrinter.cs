@@ -87,7 +87,7 @@ internal sealed class MessagePrinter(TopicOperations topics, long count = long.M
         if (topics.Answer.IsJson)
             _json.Add(_lines, topic, page);
         else if (topics.Answer.IsCsv)
-            MessageRows.Add(_lines, topic, page, withHead: _printed == 0);
+            MessageRows.Add(_lines, topic, page);
         else
             page.ForEach(message => AddValue(topic, message));
         Task<bool> write = Task.Run(Write, CancellationToken.None);

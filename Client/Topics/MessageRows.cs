@@ -8,11 +8,15 @@ namespace Chorus.Client.Topics;
 /// <summary>Writes messages as CSV, without their headers.</summary>
 internal static class MessageRows
 {
-    public static void Add(IBufferWriter<byte> lines, string topic, List<StoredMessage> page, bool withHead)
+    public static void PrintHead(Terminal terminal)
+    {
+        terminal.Out.Write("topic,partition,offset,time,key,key_hex,value,value_hex\r\n");
+        terminal.Out.Flush();
+    }
+
+    public static void Add(IBufferWriter<byte> lines, string topic, List<StoredMessage> page)
     {
         var csv = new CsvRows(lines);
-        if (withHead)
-            csv.AddHead("topic,partition,offset,time,key,key_hex,value,value_hex");
         foreach (StoredMessage message in page)
         {
             csv.Add(topic);

@@ -24,7 +24,7 @@ internal sealed class SubscribeCommand(CommandContext context)
 
     private readonly FlagOption<Moment?> _to = Flag.Value<Moment?>(
         "to", "TIME", "stop before the first message of this time; implies -stop-at-end",
-        text => Moment.Parse(text) is { Time: not null } time ? time
+        text => Moment.Parse(text, DateTimeOffset.UtcNow) is { Time: not null } time ? time
             : throw ChorusException.Usage($"-to: '{text}' is not a time", $"Write {TimeText.Forms}"),
         null, null).WithoutVariable();
 
@@ -117,6 +117,8 @@ internal sealed class SubscribeCommand(CommandContext context)
         TopicClient[] all = [.. parsed.GetRequiredValue(_topics).Distinct().Select(topics.Topic)];
         using var end = CancellationTokenSource.CreateLinkedTokenSource(topics.Stop);
         using var printer = new MessagePrinter(topics, parsed.GetValue(_count), namesTopics: all.Length > 1);
+        if (topics.Answer.IsCsv)
+            MessageRows.PrintHead(topics.Terminal);
         await Task.WhenAll(all.Select(FollowAsync)).ConfigureAwait(false);
         printer.EnsureComplete();
         return ExitCodes.Ok;

@@ -13,7 +13,7 @@ internal static class PastFlags
     /// <summary>It has no variable, which would make a script read the past without saying so.</summary>
     public static FlagOption<Moment?> When(string name, string help) => Flag.Value<Moment?>(
         name, "WHEN", help,
-        text => Moment.Parse(text) ?? throw ChorusException.Usage(
+        text => Moment.Parse(text, DateTimeOffset.UtcNow) ?? throw ChorusException.Usage(
             $"-{name}: '{text}' is not an index or a time", $"Write an integer of 1 or more, {TimeText.Forms}"),
         null, null).WithoutVariable();
 }

@@ -42,22 +42,22 @@ public sealed record Moment
 
     /// <summary>Returns once it has come.</summary>
     /// <exception cref="PastException">It lies further ahead than clocks differ.</exception>
-    internal Task AwaitAsync(TimeProvider clock, CancellationToken cancellation)
+    internal Task AwaitAsync(TimeProvider time, CancellationToken cancellation)
     {
-        DateTimeOffset now = clock.GetUtcNow();
+        DateTimeOffset now = time.GetUtcNow();
         if (Time - now is not { } ahead || ahead <= TimeSpan.Zero)
             return Task.CompletedTask;
-        return ahead <= WaitMax ? Task.Delay(ahead, clock, cancellation) : throw new PastException(
+        return ahead <= WaitMax ? Task.Delay(ahead, time, cancellation) : throw new PastException(
             PastError.InvalidMoment, $"{this} has not come yet; it is {(Moment)now}",
             "A time without a zone is UTC. For now, write 0s");
     }
 
     /// <summary>Reads an index, a time, or a duration before now; null for any other text.</summary>
-    internal static Moment? Parse(string text)
+    internal static Moment? Parse(string text, DateTimeOffset now)
     {
         if (ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong index))
             return index is > 0 and < ulong.MaxValue ? FromIndex(index) : null;
-        return TimeText.TimeOrAgo(text, DateTimeOffset.UtcNow) is { } time ? FromDateTimeOffset(time) : null;
+        return TimeText.TimeOrAgo(text, now) is { } time ? FromDateTimeOffset(time) : null;
     }
 
     /// <summary>The time of a record.</summary>

@@ -12,7 +12,7 @@ internal sealed record LogPoint(LogIndex? Index, long TimeMicros, string Text)
 {
     /// <summary>Reads the value of a flag.</summary>
     public static LogPoint Parse(string flag, string text) =>
-        Moment.Parse(text) is { } moment
+        Moment.Parse(text, DateTimeOffset.UtcNow) is { } moment
         ? new(moment.Index is { } index ? new LogIndex(index) : null, moment.TimeMicros, text)
         : throw ChorusException.Usage(
             $"{flag}: '{text}' is not an index or a time", $"Write an integer of 1 or more, {TimeText.Forms}");

@@ -18,11 +18,15 @@ internal sealed class PastRoutes(PastReader reader, BodyBudget budget)
     private static readonly TimeSpan SearchTime = TimeSpan.FromSeconds(1);
 
     /// <summary>A parameter that names an index or a time; null if it is not given.</summary>
-    public static Moment? MomentOf(HttpContext context, string name) =>
-        context.Request.Query[name].FirstOrDefault() is not { } text ? null
-        : Moment.Parse(text) ?? Moment.Parse(TopicPlace.WithPlus(text)) ?? throw new ProblemException(
+    public static Moment? MomentOf(HttpContext context, string name)
+    {
+        if (context.Request.Query[name].FirstOrDefault() is not { } text)
+            return null;
+        DateTimeOffset now = DateTimeOffset.UtcNow;
+        return Moment.Parse(text, now) ?? Moment.Parse(TopicPlace.WithPlus(text), now) ?? throw new ProblemException(
             Problem.BadRequest(
                 $"{name} is not an index or a time", $"Write an integer of 1 or more, {TimeText.Forms}"));
+    }
 
     public static Problem ProblemOf(PastException error)
     {

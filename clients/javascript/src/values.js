@@ -74,6 +74,8 @@ export class Change extends Stored {
     this.time = fields.time ? new Date(fields.time) : null;
     /** @type {string | null} The name of the key or token that wrote it, if the cluster has recorded one. */
     this.writer = fields.writer ?? null;
+    /** Whether the next change is of the same transaction. */
+    this.hasMore = false;
   }
 }
 

@@ -47,6 +47,7 @@ export function changesOf(prefix, { from, onReset, onConnect, signal, ...rest })
       if (!id && cursor !== NOWHERE) return [];
       // A bare index gets the name of its log, without which a restore would go unnoticed.
       if (id) cursor = /^\d+$/.test(id) ? `${cursor.split("/")[0]}/${id}/0000000000000000` : id;
+      for (const earlier of held.slice(0, -1)) earlier.hasMore = true;
       if (held.length > 0) held[held.length - 1].cursor = cursor;
       return held.splice(0);
     },

@@ -200,10 +200,15 @@ test("the past of a key has its values, and no refused write", async () => {
   assert.equal(await chorus.get(key, { at: first.version - 1 }), null);
   assert.equal(await chorus.get(key, { at: new Date(Date.now() + 5) }), null);
   await assert.rejects(chorus.get(key, { at: "2099-01-01" }), { code: "bad_request" });
+  const watched = [];
   for await (const change of chorus.watch(key, { from: `${first.version - 1}` })) {
-    assert.deepEqual([change.version, change.time], [first.version, changes[3].time]);
-    break;
+    if (watched.push(change) === 3) break;
   }
+  assert.deepEqual([watched[0].version, watched[0].time], [first.version, changes[3].time]);
+  assert.deepEqual(
+    watched.map((change) => change.hasMore),
+    [false, true, false],
+  );
 });
 
 test("a read ends before a time", async () => {

@@ -22,6 +22,7 @@ class Change(Stored):
         version: As `get` gives it. Of two changes or entries of a key, the greater one is newer.
         time: When it was written; None for the keys that come anew after a reset.
         writer: The name of the key or token that wrote it, if the cluster has recorded one.
+        has_more: Whether the next change is of the same transaction.
     """
 
     def __init__(self, fields: Fields, type_: str, cursor: str) -> None:
@@ -32,6 +33,7 @@ class Change(Stored):
         self.version: int = fields.get("version") or fields.get("index") or 0
         self.time = time_of(fields["time"]) if "time" in fields else None
         self.writer: str | None = fields.get("writer")
+        self.has_more = False
 
 
 class Watch(Stream[Change]):
@@ -69,6 +71,8 @@ class Watch(Stream[Change]):
         elif self._cursor != NOWHERE:
             return []
         changes, self._held = self._held, []
+        for earlier in changes[:-1]:
+            earlier.has_more = True
         if changes:
             changes[-1].cursor = self._cursor
         return changes

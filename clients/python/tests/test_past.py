@@ -29,6 +29,14 @@ class PastTests(unittest.TestCase):
         self.assertEqual(watched.version, first.version)
         self.assertLess(abs(watched.time - changes[0].time), timedelta(milliseconds=1))
 
+    def test_a_watch_says_where_a_transaction_ends(self):
+        key = f"past-{uuid.uuid4()}"
+        with chorus.transaction() as steps:
+            steps.set(f"{key}/a", "1")
+            steps.set(f"{key}/b", "2")
+        changes = chorus.watch(key, from_=str(chorus.get(f"{key}/a").version - 1))
+        self.assertEqual([next(changes).has_more for _ in range(2)], [True, False])
+
     def test_a_time_without_a_zone_is_refused(self):
         with self.assertRaisesRegex(ValueError, "time zone"):
             chorus.get("key", at=datetime.now(timezone.utc).replace(tzinfo=None))
