@@ -22,11 +22,15 @@ internal sealed class PastIndex(IStorage storage, int blockBytes)
     private long _bytes;
     private long _uses;
 
+    // The blocks of the segment in which the present query has last looked, and the place of that block among them.
+    private List<PastBlock> _recent = [];
+    private int _place;
+
     /// <summary>The bytes of the log that were read since <see cref="Begin"/>.</summary>
     public long ReadBytes { get; private set; }
 
     /// <summary>Begins the work for one query.</summary>
-    public void Begin(LogExtent extent) => (_extent, ReadBytes) = (extent, 0);
+    public void Begin(LogExtent extent) => (_extent, ReadBytes, _recent) = (extent, 0, []);
 
     /// <summary>Ends it. No file stays open, because it would keep its disk space after a cut.</summary>
     public void End()
@@ -53,8 +57,15 @@ internal sealed class PastIndex(IStorage storage, int blockBytes)
     /// <exception cref="FileNotFoundException">The log has been cut meanwhile.</exception>
     public PastBlock BlockAt(ulong index)
     {
-        List<PastBlock> blocks = BlocksOf(NumberOf(index));
-        return blocks[blocks.FindFloor(index, block => block.First)];
+        // A search for a rare key goes through thousands of neighbours.
+        for (int place = Math.Max(0, _place - 1); place <= _place + 1 && place < _recent.Count; place++)
+        {
+            if (_recent[place].First <= index && index <= _recent[place].Last)
+                return _recent[_place = place];
+        }
+        _recent = BlocksOf(NumberOf(index));
+        _place = _recent.FindFloor(index, block => block.First);
+        return _recent[_place];
     }
 
     /// <summary>The first block that has a record of this time or a later one; null if there is none.</summary>

@@ -40,8 +40,13 @@ internal sealed class PastSearch(PastIndex index, LogExtent extent, byte[] key, 
     private bool TryPass(in PastBlock block)
     {
         _page.HasMoves |= block.HasMoves;
+        if (!MayHaveKey(block.Keys) && !block.HasUnreadable)
+        {
+            Pass(query.NewestFirst ? block.First : block.Last);
+            return true;
+        }
         List<ChangedCommand> found = [];
-        ulong? undecided = MayHaveKey(block.Keys) || block.HasUnreadable ? Collect(block, found) : null;
+        ulong? undecided = Collect(block, found);
         if (query.NewestFirst)
         {
             if (undecided is not null)
