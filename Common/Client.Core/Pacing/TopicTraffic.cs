@@ -32,9 +32,11 @@ internal static class TopicTraffic
         _ => Traffic.Other,
     };
 
-    /// <summary>A fetch that asks for at most so many bytes.</summary>
+    /// <summary>A fetch that asks for at most so many bytes. Other queries of pages stay as they are.</summary>
     public static ReadOnlyMemory<byte> Narrow(ReadOnlyMemory<byte> query, long bytesMax)
     {
+        if (KvCommandView.OperationOf(query.Span) != KvOperation.TopicFetch)
+            return query;
         ulong asked = NumberOf(query.Span, TopicFetch.BytesMaxFieldNumber);
         if ((asked == 0 ? TopicLimits.DefaultPageBytes : asked) <= (ulong)bytesMax
             || KvCommand.Parser.ParseOrNull(query.Span) is not { } command

@@ -109,6 +109,32 @@ public sealed class PastTests : IDisposable
     }
 
     [Fact]
+    public async Task A_logger_gets_a_question_unchanged_whose_index_exceeds_the_size_of_a_page()
+    {
+        using var replica = new RunningReplica("a", Folder("a"));
+        using var logger = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), replica.Join));
+        Waiting.Until(() => logger.View.Statuses is [{ State: "live" }], "the logger is live");
+        var store = new KeyValueStore(replica.Caller);
+        ulong first = await store.SetAsync("k", "1");
+        ulong second = await store.SetAsync("k", "2");
+        await store.SetAsync("other", "1");
+        PastChange[] changes = await store.HistoryAsync("k").ToArrayAsync();
+        await using var client = new KvClient(Waiting.PatientOptions(replica.ClientAddress));
+        PastSources log = await new PastServers(client.Routed).OpenAsync(null, [], null, default);
+        logger.WaitFor("log0", log.End);
+
+        // In the fetch of a topic, the field with the number of this index is a size, which the client may lower.
+        var query = new PastQuery
+        {
+            Kind = PastQuery.Types.Kind.Locate,
+            LastIndex = 1 << 30,
+            BeforeMicros = changes[1].Command.TimeMicros,
+        };
+
+        Assert.InRange((await log.AskAsync([], query, default)).Index, first, second - 1);
+    }
+
+    [Fact]
     public async Task The_past_of_a_restored_cluster_begins_at_its_snapshot()
     {
         ulong first;
