@@ -11,7 +11,7 @@ public sealed class ShardedPastTests
     {
         using var store = new RunningStore();
         string[] keys = [.. Enumerable.Range(0, 10).Select(number => $"key{number}")];
-        store.Run(["txn", .. keys.Select(key => $"set {key} 1")]);
+        Array.ForEach(keys, key => store.Run("set", key, "1"));
         store.Init();
         store.Join("b");
         store.Wait();
