@@ -105,7 +105,6 @@ ENCRYPTION_COST = Excerpt("what", columns={name: name for name in ("encrypted", 
 DRIVERS = Excerpt("key writes", columns={name: name for name in ("built in", "libzmq", "NetMQ", "libzmq, encrypted")}, rows={
     f"{callers} at a time: {title}": f"key writes, {callers} at a time, {name}"
     for callers in ("1", "64") for title, name in (("a second", "per second"), ("servers' CPU, µs each", "servers' CPU µs"))})
-PAST = [Excerpt("the Logger", "the Logger"), Excerpt("all changes", "Recovery"), Excerpt("the leader of etcd", "the leader of etcd")]
 
 COMMANDS = {
     "encrypted": Command("bench/encrypted peers", 220, "--reps 1 --dur 1", [ENCRYPTED_PEERS], takes_old=False),
@@ -121,7 +120,7 @@ COMMANDS = {
     "topics": Command("bench/topics pipeline latency", 360, "--reps 1 --dur 1", [PIPELINE, DELIVERY]),
     "fanout": Command("bench/fanout", 1100, "--reps 1 --dur 2", [SUBSCRIBERS, RESUMING, BACKLOG], takes_old=False),
     "keys": Command("bench/topics keys", 160, "--reps 1 --messages 20000", [KEY_READS]),
-    "past": Command("bench/past", 400, "--reps 1 --changes 20000", PAST, takes_old=False),
+    "past": Command("bench/past key", 200, "--reps 1 --changes 20000", [Excerpt("the Logger")], takes_old=False),
     "recovery": Command("bench/recovery", 40, "--repeats 1 --commands 20000", [MEASURED]),
     "cost": Command("bench/observers --cost", 50, "--reps 1 --warm 1 --dur 1", [Excerpt("observers")], takes_old=False),
     "latency": Command("bench/observers --latency", 60, "--reps 1 --warm 1 --dur 1", [Excerpt("Logger")], takes_old=False),
