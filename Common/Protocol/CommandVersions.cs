@@ -70,6 +70,9 @@ internal static class CommandVersions
     /// <summary>New topics have no limits, and nothing is forgotten or given up early.</summary>
     public const byte SafeDefaults = 10;
 
+    /// <summary>The leader vouches for <see cref="KvCommand.Writer"/>. Only records have this version for it.</summary>
+    public const byte Writers = 10;
+
     /// <summary>The highest that this program knows.</summary>
     public const byte Newest = 10;
 
@@ -105,7 +108,7 @@ internal static class CommandVersions
         Operation.Get or Operation.Read or Operation.List or Operation.ReadMany => 0,
         Operation.ShardReport or Operation.ShardExport or Operation.TopicQuery or Operation.TopicFetch => 0,
         Operation.KafkaGroupQuery or Operation.KafkaHeartbeat or Operation.KafkaTransactionQuery => 0,
-        Operation.KafkaTransactionList or Operation.Changes => 0,
+        Operation.KafkaTransactionList or Operation.Changes or Operation.Past => 0,
         _ => null,
     };
 

@@ -109,7 +109,7 @@ internal readonly ref struct StoreCommand
             Operation.Get or Operation.Set or Operation.Delete or Operation.CompareAndSet or Operation.Increment
                 or Operation.Read or Operation.ReadMany when !key.IsEmpty => StorePart.Keys,
             Operation.Edit when !key.IsEmpty && (isUsualEdit || KvEditView.IsSound(bytes)) => StorePart.Keys,
-            Operation.List or Operation.Changes when !fields.IsMalformed => StorePart.Keys,
+            Operation.List or Operation.Changes or Operation.Past when !fields.IsMalformed => StorePart.Keys,
             Operation.ShardChange or Operation.ShardStep or Operation.ShardReport or Operation.ShardExport =>
                 StorePart.Shards,
             Operation.TopicWrite or Operation.TopicQuery or Operation.TopicFetch => StorePart.Topics,
@@ -229,7 +229,10 @@ internal readonly ref struct StoreCommand
             || rest.Length <= keyBytes)
             return default;
         var field = new WireReader(rest[keyBytes..]);
-        if (!field.Read() || !field.IsDelimited || keyBytes + field.Position != rest.Length)
+        if (!field.Read() || !field.IsDelimited)
+            return default;
+        int end = keyBytes + field.Position;
+        if (end != rest.Length && !WriterName.IsField(rest[end..]))
             return default;
         key = rest[..keyBytes];
         last = field.Bytes;

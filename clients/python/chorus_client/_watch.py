@@ -7,7 +7,7 @@ from ._callbacks import call, refuse_async
 from ._errors import ChorusError
 from ._servers import Servers
 from ._stream import Event, Stream
-from ._values import Fields, Stored, escape, is_hidden_marker, text_in
+from ._values import Fields, Stored, escape, is_hidden_marker, text_in, time_of
 
 # A position in no cluster's log. A watch that is cut off while it gets all keys anew resumes here, and is reset again.
 NOWHERE = "ffffffff-ffff-ffff-ffff-ffffffffffff/0/0000000000000000"
@@ -19,6 +19,10 @@ class Change(Stored):
     Attributes:
         type: "set", "delete", "expire", "touch", "append" or "prepend".
         cursor: Another watch continues here with `from_`.
+        version: As `get` gives it. Of two changes or entries of a key, the greater one is newer.
+        time: When it was written; None for the keys that come anew after a reset.
+        writer: The name of the key or token that wrote it, if the cluster has recorded one.
+        has_more: Whether the next change is of the same transaction.
     """
 
     def __init__(self, fields: Fields, type_: str, cursor: str) -> None:
@@ -26,6 +30,10 @@ class Change(Stored):
         self.key = text_in(fields, "key") or ""
         super().__init__(fields)
         self.cursor = cursor
+        self.version: int = fields.get("version") or fields.get("index") or 0
+        self.time = time_of(fields["time"]) if "time" in fields else None
+        self.writer: str | None = fields.get("writer")
+        self.has_more = False
 
 
 class Watch(Stream[Change]):
@@ -63,6 +71,8 @@ class Watch(Stream[Change]):
         elif self._cursor != NOWHERE:
             return []
         changes, self._held = self._held, []
+        for earlier in changes[:-1]:
+            earlier.has_more = True
         if changes:
             changes[-1].cursor = self._cursor
         return changes
