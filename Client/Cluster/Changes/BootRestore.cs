@@ -61,6 +61,16 @@ internal sealed record BootRestore(string From, string? Cluster, string? To)
         return WithHistory(plan with { Flags = flags });
     }
 
+    /// <summary>For a plan without keys, whose first node would refuse the data of an encrypted cluster.</summary>
+    public void RefuseEncrypted()
+    {
+        string mark = Path.Combine(From, KeyringUsedFile.Name);
+        FlagChecks.Require(
+            !IsDirectory || !File.Exists(mark),
+            $"-from: {From} is of an encrypted cluster, and without a keyring every caller could read all of it",
+            $"Add -keyring FOLDER, or with ssh leave -insecure out. To go without encryption, delete {mark}");
+    }
+
     /// <summary>The arguments of <c>Client</c>, without the node's name and addresses, and the folders.</summary>
     public List<string> Arguments(ClusterPlan plan)
     {

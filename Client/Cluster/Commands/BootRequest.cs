@@ -101,6 +101,8 @@ internal sealed record BootRequest(int Count)
         PlanRules.CheckNewFlags(plan, plan.Flags);
         CheckLoggerEnvironment(LoggerEnvironment, plan);
         string? keyring = FlagList.ValueOf(plan.Flags, "keyring") ?? Keyring ?? ExportedKeyring;
+        if (!plan.MakesKeys && (keyring is null || plan.Target != TargetKind.Local))
+            Restore?.RefuseEncrypted();
         return plan.Target == TargetKind.Local && !plan.IsSecure && keyring is not null
             ? plan with { Keyring = Path.GetFullPath(keyring) }
             : plan;

@@ -53,8 +53,8 @@ internal sealed class UpCommand
         string[] missing = [.. parts.Where(part => part.IsMissing).Select(part => part.Name)];
         return missing.Length == 0
             ? null
-            : $"note: this cluster keeps the options of its first start, so it has {string.Join(", ", missing)}. "
-                + "For a new cluster with the defaults of up, shut this one down and name another -dir";
+            : $"note: up continues this cluster as it is, so it has {string.Join(", ", missing)}. "
+                + "Client cluster launch log0 adds a Logger, and Client cluster upgrade changes -kafka and flags";
     }
 
     /// <summary>Commands to try.</summary>

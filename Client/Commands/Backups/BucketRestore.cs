@@ -92,6 +92,8 @@ internal sealed class BucketRestore : IDisposable
             {
                 Write(download, plan.Base, directory);
                 AncestorsFile.Store(directory.Storage, _cluster.ReadAncestors(_root));
+                if (_cluster.UsesKeyring(_root))
+                    KeyringUsedFile.Store(directory.Storage);
                 _downloaded = plan;
                 return directory.Storage.Location;
             }

@@ -234,6 +234,8 @@ internal sealed class BucketCopy : IRemoteCopy
     {
         entry.Register(root, _source.Directory.StateBase);
         entry.RegisterAncestors(root, AncestorsFile.Load(_source.Directory.Storage));
+        if (_source.Directory.Storage.Exists(KeyringUsedFile.Name))
+            entry.RegisterKeyring(root);
     }
 
     private LogUploader BeginUpload(Guid clusterId)

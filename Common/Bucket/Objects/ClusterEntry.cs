@@ -17,6 +17,8 @@ internal sealed record ClusterEntry(Guid Id, string Group = "")
 
     private string AncestorsKey => $"{Id}/{AncestorsFile.Name}";
 
+    private string KeyringUsedKey => $"{Id}/{KeyringUsedFile.Name}";
+
     private string Key => Group.Length == 0 ? $"{Folder}{Id}" : $"{Folder}{Id}.{Group}";
 
     /// <summary>The clusters of a bucket, each once.</summary>
@@ -61,6 +63,15 @@ internal sealed record ClusterEntry(Guid Id, string Group = "")
         if (!ancestors.IsEmpty && ancestors.Length > ReadAncestors(root).Length)
             root.PutVerified(AncestorsKey, SmallFiles.WithChecksum(ancestors.Span));
     }
+
+    /// <summary>Marks the cluster as encrypted, unless it is marked.</summary>
+    public void RegisterKeyring(IBucket root)
+    {
+        if (!UsesKeyring(root))
+            root.PutVerified(KeyringUsedKey, "This cluster is encrypted.\n"u8.ToArray());
+    }
+
+    public bool UsesKeyring(IBucket root) => root.Get(KeyringUsedKey) is not null;
 
     /// <summary>The clusters from which it was restored; empty if the object is missing or damaged.</summary>
     public ByteString ReadAncestors(IBucket root) =>

@@ -33,12 +33,14 @@ internal sealed class BackupRun(BackupOptions options, CancellationToken stop)
 
     // The index that the backup must reach; null if no leader has confirmed one.
     private LogIndex? _confirmedEnd;
+    private bool _usesKeys;
 
     /// <summary>Backs up.</summary>
     /// <param name="context">Outlives the call.</param>
     /// <exception cref="ChorusException">It failed; says why and what to do.</exception>
     public BackupResult Run(ZmqContext context)
     {
+        _usesKeys = context.Keys is not null;
         using var pump = new Pump(context, _clock, stop);
         BackupResult? earlier = null;
         for (int round = 1; ; round++)
@@ -147,6 +149,8 @@ internal sealed class BackupRun(BackupOptions options, CancellationToken stop)
         if (isNew)
             directory.SetCluster(sources.ClusterId, stateBase);
         AncestorsFile.Store(directory.Storage, sources.Ancestors);
+        if (_usesKeys)
+            KeyringUsedFile.Store(directory.Storage);
         bool isIncremental = !directory.IsLogEmpty;
         long bytes = 0;
         SnapshotInfo? fetched = null;

@@ -41,6 +41,8 @@ internal static class RestoredDirectory
             using NodeDirectory directory = NodeDirectory.Open(unfinished, founder.Id.Value);
             directory.SetCluster(clusterId, state.StateBase, isFounder: false);
             AncestorsFile.Store(directory.Storage, ClusterAncestors.OfChild(state.ClusterId, state.Ancestors));
+            if (state.UsesKeys)
+                KeyringUsedFile.Store(directory.Storage);
             Member voter = founder with { Incarnation = directory.Incarnation, Kind = MemberKind.Voter };
             if (state.IsCustom)
                 CustomRestore.Write(directory, new Configuration([voter]), state);

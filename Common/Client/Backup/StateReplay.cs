@@ -111,6 +111,7 @@ internal sealed class StateReplay
         {
             ClusterId = snapshot?.ClusterId ?? extent.ClusterId,
             Ancestors = AncestorsFile.Load(_folder.Storage),
+            UsesKeys = RecordArchive.OwnerOf(_folder.Storage).Exists(KeyringUsedFile.Name),
             StateBase = stateBase,
             Store = _store,
             Sessions = state.Sessions,
@@ -242,6 +243,9 @@ internal sealed record ReplayedState
 
     /// <summary>The clusters from which that one was restored.</summary>
     internal ByteString Ancestors { get; init; } = ByteString.Empty;
+
+    /// <summary>Whether that cluster was encrypted.</summary>
+    internal bool UsesKeys { get; init; }
 
     /// <summary>What the state machine held before the first entry, in words.</summary>
     public required string StateBase { get; init; }

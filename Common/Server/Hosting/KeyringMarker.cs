@@ -3,22 +3,16 @@ using Chorus.Common.Log;
 namespace Chorus.Common.Hosting;
 
 /// <summary>
-/// The file <c>keyring-used</c> in the folder of a server that has run with a keyring. A node that is alone has no peer
-/// whose refusal would show that its keyring was forgotten at a restart.
+/// Checks the start of a server against its <see cref="KeyringUsedFile"/>. A node that is alone has no peer whose
+/// refusal would show that its keyring was forgotten at a restart.
 /// </summary>
-/// <remarks>
-/// The file has a line if the last start served no port without authentication. It is empty after
-/// <c>-auth=false</c>, and after releases in which a keyring did not imply tokens.
-/// </remarks>
 internal static class KeyringMarker
 {
     /// <summary>The name of the file.</summary>
-    public const string Name = "keyring-used";
+    public const string Name = KeyringUsedFile.Name;
 
     // A Logger of 0.11.0 has left only the second.
     private static readonly string[] Traces = [Name, RecordedServerKeys.Name];
-
-    private static ReadOnlySpan<byte> PortsClosed => "ports closed\n"u8;
 
     /// <summary>Refuses a start that would open the data, or lock out the applications of the last start.</summary>
     /// <exception cref="ChorusException">It would.</exception>
@@ -49,11 +43,9 @@ internal static class KeyringMarker
     {
         if (!usesKeys)
             return;
-        byte[] content = tokens == TokenRule.Waived ? [] : PortsClosed.ToArray();
         try
         {
-            if (!storage.Exists(Name) || !storage.ReadAll(Name).SequenceEqual(content))
-                storage.Replace(Name, Name + ".tmp", content, isDraft: true);
+            KeyringUsedFile.Store(storage, arePortsClosed: tokens != TokenRule.Waived);
         }
         catch (DiskFullException)
         {

@@ -341,6 +341,21 @@ public sealed class LoggerRestoreTests : IDisposable
     }
 
     [Fact]
+    public async Task What_is_restored_from_an_encrypted_cluster_needs_a_keyring_too()
+    {
+        await RecordFilesAsync(1);
+        File.WriteAllText(Path.Combine(Folder("log0"), KeyringMarker.Name), "");
+        BootRestore restore = new BootRestore("log0", Cluster: null, To: null).Locate(_program.Folder);
+
+        Restore("log0", "-data", "n0", "-id", "n0");
+
+        Assert.Throws<ChorusException>(() => KeyringMarker.Check(Folder("n0"), usesKeys: false, TokenRule.Unneeded));
+        KeyringMarker.Check(Folder("n0"), usesKeys: true, TokenRule.Implied);
+        Assert.Throws<ChorusException>(() => new BootRequest(1) { Restore = restore }.NewPlan());
+        Assert.NotEmpty(new BootRequest(1) { Restore = restore, Keyring = "keys" }.NewPlan().Keyring);
+    }
+
+    [Fact]
     public async Task The_line_that_starts_a_restored_node_can_be_pasted()
     {
         await RecordFilesAsync(1);
