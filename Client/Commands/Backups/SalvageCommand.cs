@@ -75,15 +75,19 @@ internal sealed class SalvageCommand(Terminal terminal, FolderArchive archive, b
 
     private void Print(ArchivedPartition[] partitions, RestoredOffsets restored, CancellationToken stop)
     {
-        foreach (ArchivedPartition partition in partitions)
+        foreach (IGrouping<ulong, ArchivedPartition> topic in partitions.GroupBy(partition => partition.Files))
         {
-            ulong from = restored.EndOf(partition.Files, partition.Number);
-            foreach (ArchivedExtent extent in partition.Extents
-                .Where(one => one.Key.First >= from || one.Content.End > from))
+            // Keys move at a boundary, so all partitions are printed up to it before any goes on.
+            TopicBoundary?[] boundaries = [.. archive.TopicOf(topic.Key)?.Boundaries ?? [], null];
+            foreach ((int index, TopicBoundary? boundary) in boundaries.Index())
             {
-                stop.ThrowIfCancellationRequested();
-                if (!TryPrint(extent, from))
-                    return;
+                foreach (ArchivedPartition partition in topic)
+                {
+                    ulong printed = index == 0 ? 0 : boundaries[index - 1].EndOf(partition.Number);
+                    ulong from = Math.Max(printed, restored.EndOf(partition.Files, partition.Number));
+                    if (!TryPrint(partition, from, boundary.EndOf(partition.Number), stop))
+                        return;
+                }
             }
         }
         if (_damaged is not [var first, ..])
@@ -96,7 +100,20 @@ internal sealed class SalvageCommand(Terminal terminal, FolderArchive archive, b
     }
 
     // Returns false if the reader has closed the output.
-    private bool TryPrint(ArchivedExtent extent, ulong from)
+    private bool TryPrint(ArchivedPartition partition, ulong from, ulong until, CancellationToken stop)
+    {
+        foreach (ArchivedExtent extent in partition.Extents
+            .Where(one => one.Key.First < until && (one.Key.First >= from || one.Content.End > from)))
+        {
+            stop.ThrowIfCancellationRequested();
+            if (!TryPrint(extent, from, until))
+                return false;
+        }
+        return true;
+    }
+
+    // No batch lies across a boundary.
+    private bool TryPrint(ArchivedExtent extent, ulong from, ulong until)
     {
         ReadOnlyMemory<byte> rest = archive.Read(extent, ref _buffer);
         ulong next = extent.Key.First;
@@ -114,12 +131,12 @@ internal sealed class SalvageCommand(Terminal terminal, FolderArchive archive, b
                 next = new BatchFrame(rest.Span[..BatchFrame.HeaderBytes]).First;
                 continue;
             }
-            if (batch.End > from && !TryPrint(extent.Key, rest[..batch.Length], from))
+            if (batch.End > from && batch.First < until && !TryPrint(extent.Key, rest[..batch.Length], from))
                 return false;
             next = batch.End;
             rest = rest[batch.Length..];
         }
-        if (isDamaged || next < extent.Content.End)
+        if ((isDamaged || next < extent.Content.End) && !_damaged.Contains(extent.Key))
             _damaged.Add(extent.Key);
         return true;
     }

@@ -48,11 +48,13 @@ internal sealed class ConsumerLoop(TopicClient client, string consumer, ConsumeO
                 OwnedPartition owned = _readers[reader];
                 if (reader.Gap is var (from, until))
                     owned.SkipGap(from, until);
-                if (reader.Next < reader.Until)
+                ulong next = reader.Next;
+                if (next < reader.Until)
                     poll.Add(reader);
                 try
                 {
                     yield return (page, owned);
+                    owned.NoteDelivered(next);
                 }
                 finally
                 {
@@ -103,7 +105,7 @@ internal sealed class ConsumerLoop(TopicClient client, string consumer, ConsumeO
         poll.Remove(reader => !_readers.ContainsKey(reader));
         foreach (OwnedPartition owned in status.Partitions.Where(gained.Contains))
         {
-            PartitionReader reader = _reading.ReaderOf(topic, (int)owned.Number, owned.FirstOffset);
+            PartitionReader reader = _reading.ReaderOf(topic, owned);
             _readers[reader] = owned;
             poll.Add(reader);
         }

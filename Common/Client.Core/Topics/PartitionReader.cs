@@ -37,6 +37,15 @@ internal sealed class PartitionReader(
     /// <summary>Whether its position is stored, so that what it skips is never delivered.</summary>
     public bool IsConsumer { get; init; }
 
+    /// <summary>The partition of a member, which says what may be read, and finds out if the topic is gone.</summary>
+    public OwnedPartition? Owned { get; set; }
+
+    /// <summary>Whether it is still looking for the oldest message.</summary>
+    public bool BeginsAnywhere => _beginsAnywhere;
+
+    /// <summary>The boundary that a reader without a member must not pass.</summary>
+    public ulong BoundaryOffset { get; set; } = ulong.MaxValue;
+
     /// <summary>
     /// The size of pages from a distant server. A page names the offset of the next, so each takes a round trip.
     /// </summary>
@@ -71,9 +80,15 @@ internal sealed class PartitionReader(
     public async Task<List<StoredMessage>> ReadAsync(CancellationToken cancellation)
     {
         Gap = null;
+        ReadScope scope = Owned?.Scope ?? new ReadScope(fetch.TopicId, BoundaryOffset);
+        if (fetch.Offset >= scope.Until)
+            return await AwaitMemberAsync(cancellation).ConfigureAwait(false);
+        fetch.TopicId = scope.TopicId;
         if (_failingSinceMs is null)
             _noticeAtMs = sources.NowMs + WaitNoticeMs;
-        ReadResult read = await FetchAsync(cancellation).ConfigureAwait(false);
+        ReadResult read = (await FetchAsync(cancellation).ConfigureAwait(false)).Before(scope.Until);
+        if (read.Outcome == ReadOutcome.TopicGone && Owned is not null)
+            return await AwaitMemberAsync(cancellation).ConfigureAwait(false);
         _isAtEnd = read.Outcome is ReadOutcome.Messages or ReadOutcome.AtEnd && read.Next >= read.End;
         if (read.Outcome == ReadOutcome.TopicGone || (read.Outcome == ReadOutcome.Wait && !MayPass(read)))
         {
@@ -150,6 +165,14 @@ internal sealed class PartitionReader(
             ? (int)Math.Min(read.Next - Math.Max(read.Offset, page.Batches[0].Offset), (ulong)page.Bytes / 2)
             : 0;
 
+    // Its next renewal may move the boundary, or bring the new id of the topic.
+    private async Task<List<StoredMessage>> AwaitMemberAsync(CancellationToken cancellation)
+    {
+        _failingSinceMs = null;
+        await sources.DelayAsync(PauseMs, cancellation).ConfigureAwait(false);
+        return [];
+    }
+
     // Only a fetch that does not wait counts against the connection's window.
     private async ValueTask<ReadResult> FetchAsync(CancellationToken cancellation)
     {
@@ -199,8 +222,7 @@ internal sealed class PartitionReader(
     {
         if (read.Outcome == ReadOutcome.TopicGone)
         {
-            throw new TopicException(
-                TopicError.NoTopic, $"topic {topic} was deleted or restored while it was read, or got more partitions");
+            throw new TopicException(TopicError.NoTopic, $"while it was read, topic {topic} {TopicReading.GoneText}");
         }
         if (read.IsRefused)
             throw read.ToException();

@@ -12,10 +12,11 @@ namespace Chorus.Common.Client;
 /// <param name="template">What all its steps have in common.</param>
 /// <param name="isNamed">Whether the caller gives the sequences.</param>
 /// <param name="gate">Guards the lane; held by the caller of <see cref="Add"/>.</param>
-/// <param name="topicIsGone">Called with the gate held.</param>
+/// <param name="topicIsGone">Gets the refusal, with the gate held, and calls <see cref="RetireAsync"/>.</param>
 /// <param name="skips">Used with the gate held.</param>
 internal sealed class PublishLane(
-    TopicRequests requests, TopicStep template, bool isNamed, Lock gate, Action topicIsGone, SkippedMessages skips)
+    TopicRequests requests, TopicStep template, bool isNamed, Lock gate, Action<TopicException> topicIsGone,
+    SkippedMessages skips)
 {
     private const int WindowBatches = 3;
     private const int WindowBytes = 768 << 10;
@@ -26,6 +27,8 @@ internal sealed class PublishLane(
 
     private readonly Queue<Publication> _queued = new();
     private readonly Queue<Batch> _sent = new();
+    private readonly List<Publication> _refused = [];
+    private TaskCompletionSource? _retirement;
     private ulong _sequence;
     private ulong _lastSent;
     private ulong _failedSequence;
@@ -44,6 +47,9 @@ internal sealed class PublishLane(
         : _sent.TryPeek(out Batch? batch) ? batch.Messages[0].Sequence
         : _queued.TryPeek(out Publication? queued) ? queued.Sequence
         : 0;
+
+    /// <summary>Once it is retired: the messages that are certainly not published, and have no result.</summary>
+    public IEnumerable<Publication> Unsent => _refused.Concat(_queued);
 
     private bool HasRoom => _sent.Count < WindowBatches
         || (!isNamed && _wasBatchFull && _sent.Sum(batch => batch.Step.Messages.Length) < WindowBytes);
@@ -68,6 +74,30 @@ internal sealed class PublishLane(
         _ = RunAsync();
     }
 
+    /// <summary>Sends no more. The task ends when all batches that are under way have their responses.</summary>
+    public Task RetireAsync()
+    {
+        _retirement = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        return _isRunning ? _retirement.Task : Task.CompletedTask;
+    }
+
+    /// <summary>Gives up on messages that were not published, the oldest first.</summary>
+    public void Fail(List<Publication> messages, Exception error)
+    {
+        if (messages.Count == 0)
+            return;
+        _failure = error;
+        _failedSequence = isNamed ? messages[0].Sequence : 0;
+        messages.ForEach(message => message.Fail(error));
+    }
+
+    /// <summary>The caller has dealt with <see cref="Unsent"/>.</summary>
+    public void ForgetUnsent()
+    {
+        _refused.Clear();
+        _queued.Clear();
+    }
+
     /// <summary>The refusal of a message that follows a failed one, with that failure as its cause.</summary>
     public TopicException Overtakes() => new(
         TopicError.OutOfOrder, "the message was not published, because an earlier one of its producer has failed",
@@ -83,8 +113,12 @@ internal sealed class PublishLane(
                 if (_sent.Count == 0)
                     (_isDraining, hasFailed) = (false, false);
                 SendQueued();
-                if (!(_isRunning = _sent.Count > 0))
+                _isRunning = _sent.Count > 0;
+                if (!_isRunning)
+                {
+                    _retirement?.SetResult();
                     return;
+                }
                 batch = _sent.Peek();
             }
             // Always yields, so that no reply is taken within Add.
@@ -99,6 +133,13 @@ internal sealed class PublishLane(
     private bool TakeReply(Batch batch, bool isAfterFailure)
     {
         TopicReply? reply = batch.Reply.IsCompletedSuccessfully ? batch.Reply.Result : null;
+        if (reply is { Failure: Failure.NoTopic } && _retirement is null)
+            topicIsGone(TopicException.Of(reply, template.Topic));
+        if (reply is { Failure: Failure.NoTopic or Failure.OutOfOrder } && !isAfterFailure && _retirement is not null)
+        {
+            _refused.AddRange(_sent.Dequeue().Messages);
+            return true;
+        }
         if (reply is { Failure: Failure.OutOfOrder } && !isAfterFailure && batch.Step.After != 0)
         {
             // It had overtaken the one before it, which is published by now.
@@ -124,8 +165,6 @@ internal sealed class PublishLane(
             _failure = error;
         while (_queued.TryDequeue(out Publication? queued))
             queued.Fail(error is WriteOutcomeUnknownException ? Overtakes() : error);
-        if (reply is { Failure: Failure.NoTopic })
-            topicIsGone();
         return false;
     }
 
@@ -142,7 +181,7 @@ internal sealed class PublishLane(
 
     private void SendQueued()
     {
-        while (!_isDraining && HasRoom && _queued.TryPeek(out Publication? first)
+        while (!_isDraining && _retirement is null && HasRoom && _queued.TryPeek(out Publication? first)
             && (_sent.Count == 0 || first.Sequence > _lastSent))
         {
             List<Publication> messages = TakeBatch(out int length);

@@ -18,6 +18,12 @@ internal sealed record Publication(byte[] Bytes, ByteString? Key, PublishOptions
     /// <summary>Its number among the messages of its producer.</summary>
     public ulong Sequence { get; set; } = (ulong)Options.Sequence;
 
+    /// <summary>Its number among the calls of its publisher.</summary>
+    public long Arrival { get; set; }
+
+    /// <summary>Whether it may be sent again after its topic has got more partitions.</summary>
+    public bool MayMove => Options.ExpectedOffset is null || Options.Partition is not null;
+
     /// <summary>The span within which it was published.</summary>
     public Activity? Span { get; } = MessageTrace.IsOn ? Activity.Current : null;
 
@@ -51,13 +57,18 @@ internal sealed class Publisher(TopicRequests requests, string topic)
     private readonly SkippedMessages _skips = new(topic, requests.Context.Logger);
     private readonly Dictionary<(int Partition, string? Producer, bool IsDoomed), PublishLane> _lanes = [];
 
-    // The unsettled lanes of named producers from before the topic got more partitions.
+    // The lanes of named producers that had failed when the topic got more partitions.
     private readonly Dictionary<string, List<PublishLane>> _retired = [];
+
+    // While the topic remembers publishes from before a boundary, a named producer's messages wait for those.
+    private readonly Dictionary<string, List<Publication>> _asking = [];
+    private readonly Dictionary<string, FormerPublishes> _former = [];
     private (ulong Files, uint Partitions) _shape;
     private PendingPublishes _pending = new();
     private Task _flush = Task.CompletedTask;
     private List<Publication>? _unrouted;
-    private TopicResult? _opened;
+    private TopicInfo? _opened;
+    private long _arrivals;
     private int _turn = Random.Shared.Next(TopicLimits.PartitionsMax);
     private int _sweepAt = LanesMin;
 
@@ -127,6 +138,7 @@ internal sealed class Publisher(TopicRequests requests, string topic)
         lock (_lock)
         {
             publication.AddTo(_pending);
+            publication.Arrival = ++_arrivals;
             if (_opened is not null)
                 Route(publication);
             else
@@ -142,31 +154,34 @@ internal sealed class Publisher(TopicRequests requests, string topic)
 
     private async Task OpenAsync()
     {
-        Task<(TopicResult Topic, ulong Files)> opening = requests.OpenWithFilesAsync(topic).AsTask();
+        Task<TopicInfo> opening = requests.FindOrCreateAsync(topic).AsTask();
         await ((Task)opening).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         lock (_lock)
         {
-            _opened = opening.IsCompletedSuccessfully ? opening.Result.Topic : null;
-            if (_opened is not null)
+            if (opening.IsCompletedSuccessfully)
             {
-                // A topic that was deleted or restored owes nothing to the old one.
-                if (opening.Result.Files != _shape.Files || _opened.Partitions <= _shape.Partitions)
-                    _retired.Clear();
-                _shape = (opening.Result.Files, _opened.Partitions);
+                Begin(opening.Result);
+                return;
             }
             Exception? error = opening.Exception?.InnerException;
             // Only the creation is in doubt.
             if (error is WriteOutcomeUnknownException or null)
                 error = new TopicException(TopicError.Unavailable, $"topic {topic} could not be created; try again");
-            foreach (Publication publication in _unrouted!)
-            {
-                if (_opened is null)
-                    publication.Fail(error);
-                else
-                    Route(publication);
-            }
+            _unrouted!.ForEach(publication => publication.Fail(error));
             _unrouted = null;
         }
+    }
+
+    private void Begin(TopicInfo opened)
+    {
+        _opened = opened;
+        // A topic that was deleted or restored owes nothing to the old one.
+        if (opened.Files != _shape.Files || opened.Settings.Partitions <= _shape.Partitions)
+            _retired.Clear();
+        _shape = (opened.Files, opened.Settings.Partitions);
+        foreach (Publication publication in _unrouted!.OrderBy(one => one.Arrival))
+            Route(publication);
+        _unrouted = null;
     }
 
     // Keys have moved, so in any partition a later message could make the repeat of a failed one a duplicate.
@@ -190,15 +205,14 @@ internal sealed class Publisher(TopicRequests requests, string topic)
             publication.Fail(overtaken.Overtakes());
             return;
         }
-        (TopicResult opened, PublishOptions options) = (_opened!, publication.Options);
-        int count = (int)opened.Partitions;
-        (ByteString? key, string producer) = (publication.Key, options.Producer ?? "");
-        int partition = options.Partition
-            ?? PartitionChoice.Of(
-                count, key is not null, (key ?? ByteString.Empty).Span, producer, options.Sequence, opened.Partitioner)
-            ?? (_turn = (_turn + 1) % count);
+        (TopicInfo opened, PublishOptions options) = (_opened!, publication.Options);
+        if (options.Producer is { } named && (opened.HasFormerPublishes || _asking.ContainsKey(named))
+            && TrySettleAsFormer(publication))
+            return;
+        int count = (int)opened.Settings.Partitions;
+        int partition = PartitionOf(publication, count) ?? (_turn = (_turn + 1) % count);
         // The topic will refuse this message, and with it all others of its lane.
-        bool isDoomed = opened.Compact && key is null && options.Producer is null;
+        bool isDoomed = opened.Settings.Compact && publication.Key is null && options.Producer is null;
         if (!_lanes.TryGetValue((partition, options.Producer, isDoomed), out PublishLane? lane))
         {
             Sweep();
@@ -206,31 +220,125 @@ internal sealed class Publisher(TopicRequests requests, string topic)
             {
                 Kind = TopicStep.Types.Kind.Publish,
                 Topic = topic,
-                TopicId = opened.TopicId,
+                TopicId = opened.Id,
                 Partition = (uint)partition,
-                KnowsPartitioner = opened.Partitioner != Partitioner.Slot,
+                KnowsPartitioner = opened.Settings.Partitioner != Partitioner.Slot,
                 Producer = options.Producer ?? Convert.ToBase64String(Guid.NewGuid().ToByteArray(), 0, 12),
                 Lasting = options is { Producer: not null, IsBrief: false },
             };
-            lane = new PublishLane(
-                requests, template, options.Producer is not null, _lock, () => Forget(opened), _skips);
+            lane = new PublishLane(requests, template, options.Producer is not null, _lock, Retire, _skips);
             _lanes[(partition, options.Producer, isDoomed)] = lane;
         }
         lane.Add(publication);
     }
 
-    // The topic was deleted or restored, or has got more partitions: the next message looks it up again.
-    private void Forget(TopicResult opened)
+    private int? PartitionOf(Publication publication, int partitions) => publication.Options.Partition
+        ?? PartitionChoice.Of(
+            partitions, publication.Key is not null, (publication.Key ?? ByteString.Empty).Span,
+            publication.Options.Producer ?? "", publication.Options.Sequence, _opened!.Settings.Partitioner);
+
+    // True if the message was published before a boundary, or waits to find that out.
+    private bool TrySettleAsFormer(Publication publication)
     {
-        if (!ReferenceEquals(opened, _opened))
-            return;
-        _opened = null;
-        foreach (((_, string? producer, _), PublishLane lane) in _lanes)
+        string producer = publication.Options.Producer!;
+        if (!_former.TryGetValue(producer, out FormerPublishes? former))
         {
-            if (producer is not null && !lane.IsIdle && !_retired.TryAdd(producer, [lane]))
-                _retired[producer].Add(lane);
+            if (_asking.TryGetValue(producer, out List<Publication>? waiting))
+                waiting.Add(publication);
+            else
+                _ = AskAsync(producer, _asking[producer] = [publication]);
+            return true;
         }
+        foreach ((uint boundary, int partitions) in former.Periods)
+        {
+            int partition = PartitionOf(publication, partitions)!.Value;
+            if (former.Find(boundary, partition, publication.Sequence, count: 1) is not { } repeat)
+                continue;
+            if (!publication.Options.IsBrief)
+                _skips.Note(producer, publication.Sequence, 1);
+            publication.Succeed(new PublishResult(partition, repeat.HasOffset ? (long)repeat.Offset : -1, true));
+            return true;
+        }
+        return false;
+    }
+
+    private async Task AskAsync(string producer, List<Publication> waiting)
+    {
+        Task<TopicInfo?> asking = requests.PollAsync(topic, new TopicQuery { Producer = producer }, default).AsTask();
+        await ((Task)asking)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding);
+        lock (_lock)
+        {
+            // The topic has changed meanwhile, and the messages wait for its new description.
+            if (_asking.GetValueOrDefault(producer) != waiting)
+                return;
+            _asking.Remove(producer);
+            if (!asking.IsCompletedSuccessfully)
+            {
+                FailUnasked(producer, waiting, asking.Exception?.InnerException ?? new OperationCanceledException());
+                return;
+            }
+            TopicInfo found = asking.Result?.Continues(_opened!.Id) == true ? asking.Result : new TopicInfo();
+            _opened!.HasFormerPublishes = found.HasFormerPublishes;
+            _former[producer] = new FormerPublishes(found);
+            waiting.ForEach(Route);
+        }
+    }
+
+    // As in a lane, no later message of the producer may pass those that have failed.
+    private void FailUnasked(string producer, List<Publication> waiting, Exception error)
+    {
+        var lane = new PublishLane(requests, new TopicStep(), isNamed: true, _lock, Retire, _skips);
+        lane.Fail(waiting, error);
+        KeepIfFailed(producer, lane);
+    }
+
+    private void KeepIfFailed(string? producer, PublishLane lane)
+    {
+        if (producer is not null && !lane.IsIdle && !_retired.TryAdd(producer, [lane]))
+            _retired[producer].Add(lane);
+    }
+
+    // The topic was deleted or restored, or has got more partitions. New messages wait until all lanes have their
+    // responses, because a key's older messages may still come back from one of them.
+    private void Retire(TopicException refusal)
+    {
+        (string? Producer, PublishLane Lane)[] lanes = [.. _lanes.Select(one => (one.Key.Producer, one.Value))];
+        ulong formerId = _opened!.Id;
+        _opened = null;
+        _unrouted = [.. _asking.Values.SelectMany(waiting => waiting)];
         _lanes.Clear();
+        _asking.Clear();
+        _former.Clear();
+        _ = ReopenAsync(lanes, formerId, refusal);
+    }
+
+    private async Task ReopenAsync((string? Producer, PublishLane Lane)[] lanes, ulong formerId, TopicException refusal)
+    {
+        await Task.WhenAll(lanes.Select(one => one.Lane.RetireAsync())).ConfigureAwait(false);
+        Task<TopicInfo?> finding = requests.FindAsync(topic, false, default).AsTask();
+        await ((Task)finding).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        TopicInfo? found = finding.IsCompletedSuccessfully ? finding.Result : null;
+        lock (_lock)
+        {
+            foreach ((string? producer, PublishLane lane) in lanes)
+            {
+                if (found?.Continues(formerId) == true && lane.Unsent.All(one => one.MayMove))
+                    _unrouted!.AddRange(lane.Unsent);
+                else
+                    lane.Fail([.. lane.Unsent], finding.Exception?.InnerException ?? refusal);
+                lane.ForgetUnsent();
+                KeepIfFailed(producer, lane);
+            }
+            if (found is not null)
+                Begin(found);
+            if (_unrouted is not [_, ..])
+            {
+                _unrouted = null;
+                return;
+            }
+        }
+        await OpenAsync().ConfigureAwait(false);
     }
 
     // A caller may use a new producer for each message.
@@ -240,6 +348,7 @@ internal sealed class Publisher(TopicRequests requests, string topic)
             return;
         foreach (var idle in _lanes.Where(lane => lane.Value.IsIdle).Select(lane => lane.Key).ToArray())
             _lanes.Remove(idle);
+        _former.Clear();
         _sweepAt = Math.Max(LanesMin, 2 * _lanes.Count);
     }
 }

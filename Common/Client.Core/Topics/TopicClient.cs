@@ -189,8 +189,8 @@ public sealed class TopicClient
 
     /// <summary>Changes the settings that are not null. Lower limits remove messages at once.</summary>
     /// <remarks>
-    /// The number of partitions can only be raised. That moves keys to other partitions and gives the topic a new id,
-    /// so running readers and publishes fail once, and stored positions no longer fit. Consumers keep their offsets.
+    /// The number of partitions can only be raised. That moves keys to other partitions and gives the topic a new id.
+    /// Readers, publishers and stored positions go on, and get the older messages of a key first.
     /// </remarks>
     public async ValueTask ConfigureAsync(TopicOptions options, CancellationToken cancellation = default)
     {

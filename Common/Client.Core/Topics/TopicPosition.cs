@@ -13,7 +13,7 @@ public sealed record TopicPosition
     /// <summary>The next message that is published.</summary>
     public static TopicPosition End { get; } = new();
 
-    internal bool IsBeginning { get; private init; }
+    internal bool IsBeginning { get; init; }
 
     internal long? Offset { get; private init; }
 
@@ -45,7 +45,7 @@ public sealed record TopicPosition
 
     /// <summary>A stored position. Reading fails if the topic was deleted or restored since.</summary>
     /// <param name="topicId">The id of the topic.</param>
-    /// <param name="offsets">For each of its partitions, the next message to read.</param>
+    /// <param name="offsets">For each partition, the next message to read. Those added since begin at 0.</param>
     public static TopicPosition At(ulong topicId, IReadOnlyList<long> offsets) => offsets.Any(offset => offset < 0)
         ? throw new ArgumentOutOfRangeException(nameof(offsets), "an offset must not be negative")
         : new TopicPosition { TopicId = topicId, Offsets = [.. offsets] };

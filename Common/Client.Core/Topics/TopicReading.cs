@@ -6,6 +6,9 @@ namespace Chorus.Common.Client;
 /// <summary>Reads a topic from a position.</summary>
 internal sealed class TopicReading(TopicRequests requests, string name, DeliveryOptions options)
 {
+    /// <summary>What has happened to a topic whose offsets no longer fit.</summary>
+    public const string GoneText = "was deleted or restored, or got more partitions before command version 10";
+
     private const int SearchedPartitionsAtOnce = 16;
     private const uint SearchPageBytes = 256 << 10;
 
@@ -61,22 +64,29 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
     {
         IsConsumer = from is null,
         Hints = Hints,
-        Until = options.StopAtEnd ? topic.Partitions[partition].End : ulong.MaxValue,
+        Until = options.StopAtEnd ? topic.Partitions.ElementAtOrDefault(partition)?.End ?? 0 : ulong.MaxValue,
         DistantPageBytes = (uint)(TopicLimits.PageBytesMax / topic.Partitions.Count),
         ReadsAhead = topic.Partitions.Count == 1,
     };
+
+    /// <summary>Makes the reader of a member's partition, which the topic may have got after its description.</summary>
+    public PartitionReader ReaderOf(TopicInfo topic, OwnedPartition owned)
+    {
+        PartitionReader reader = ReaderOf(topic, (int)owned.Number, owned.FirstOffset);
+        reader.Owned = owned;
+        return reader;
+    }
 
     /// <summary>The offset of a position in a partition; 0 for one that the reader finds.</summary>
     public ulong OffsetOf(TopicInfo topic, int partition, TopicPosition from)
     {
         if ((uint)partition >= topic.Partitions.Count)
             throw new TopicException(TopicError.NoPartition, $"topic {name} has no partition {partition}");
-        if (from.Offsets is { } offsets && (from.TopicId != topic.Id || offsets.Count != topic.Partitions.Count))
-            throw new TopicException(
-                TopicError.NoTopic,
-                $"the position is of a topic {name} that was deleted or restored, or got more partitions");
+        if (from.Offsets is { } offsets && !topic.Fits(from.TopicId, offsets.Count))
+            throw new TopicException(TopicError.NoTopic, $"the position is of a topic {name} that {GoneText}");
         ulong end = topic.Partitions[partition].End;
-        ulong offset = (ulong?)(from.Offsets?[partition] ?? from.Offset) ?? (from.IsBeginning || WasMissing ? 0 : end);
+        ulong offset = (ulong?)(from.Offsets?.ElementAtOrDefault(partition) ?? from.Offset)
+            ?? (from.IsBeginning || WasMissing ? 0 : end);
         return offset <= end ? offset : throw new TopicException(
             TopicError.WrongOffset, $"partition {partition} of topic {name} ends at offset {end}, before {offset}");
     }
@@ -91,26 +101,53 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
             throw new ArgumentException("IsHistoryOptional needs TopicPosition.Last", nameof(from));
         TopicInfo topic =
             await FindAsync(!options.StopAtEnd && from.Offsets is null, cancellation).ConfigureAwait(false);
-        var poll = new PartitionPoll(cancellation);
-        await using ConfiguredAsyncDisposable polling = poll.ConfigureAwait(false);
         int[] numbers = NumbersOf(topic, partition);
         // All messages of a topic that was awaited are new, however many the first description shows.
         PartitionReader[] readers = from.LastCount is { } count && !WasMissing
             ? await FindLastAsync(topic, partition, count, cancellation).ConfigureAwait(false)
             : [.. numbers.Select(number => ReaderOf(topic, number, OffsetOf(topic, number, from), from))];
-        foreach (PartitionReader unfinished in readers.Where(each => each.Next < each.Until))
-            poll.Add(unfinished);
-        while (poll.Count > 0 && await poll.NextAsync().ConfigureAwait(false) is var (reader, page))
+        var progress = new ReadingProgress(this, topic, from, numbers, readers);
+        for (int passed = 0; ;)
         {
-            ulong end = reader.Until;
-            if (reader.Next < end)
-                poll.Add(reader);
+            // A single partition has its order without waiting for others.
+            TopicBoundary? boundary = partition is null ? topic.Boundaries.ElementAtOrDefault(passed) : null;
+            var poll = new PartitionPoll(cancellation);
+            await using ConfiguredAsyncDisposable polling = poll.ConfigureAwait(false);
+            progress.Begin(poll, boundary);
+            TopicInfo? grown = null;
+            while (poll.Count > 0 && grown is null)
+            {
+                List<StoredMessage> page;
+                try
+                {
+                    page = await progress.NextPageAsync(poll).ConfigureAwait(false);
+                }
+                catch (TopicException error) when (error.Error == TopicError.NoTopic)
+                {
+                    grown = await FindGrownAsync(topic.Id, cancellation).ConfigureAwait(false);
+                    if (grown is null)
+                        throw;
+                    continue;
+                }
+                if (Filter is not null)
+                    page.RemoveAll(message => !Filter.Matches(message));
+                yield return page;
+            }
+            if (grown is not null)
+                progress.Follow(topic = grown, addsPartitions: partition is null && !options.StopAtEnd);
+            else if (boundary is not null)
+                passed++;
             else
-                page.RemoveAll(message => (ulong)message.Offset >= end);
-            if (Filter is not null)
-                page.RemoveAll(message => !Filter.Matches(message));
-            yield return page;
+                yield break;
         }
+    }
+
+    /// <summary>Describes the topic if it has got more partitions since it had an id; otherwise null.</summary>
+    public async ValueTask<TopicInfo?> FindGrownAsync(ulong id, CancellationToken cancellation)
+    {
+        TopicInfo? topic =
+            await PersistAsync(() => requests.PollAsync(name, cancellation), cancellation).ConfigureAwait(false);
+        return topic?.Boundaries.HasFormerId(id) == true ? topic : null;
     }
 
     /// <summary>Runs a step of the start, and repeats it in an outage if the options say so.</summary>

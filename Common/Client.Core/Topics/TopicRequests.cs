@@ -59,9 +59,13 @@ internal sealed class TopicRequests(ICommandClient client)
     }
 
     /// <summary>Describes a topic, linearizably; null if it does not exist.</summary>
-    public async ValueTask<TopicInfo?> FindAsync(string name, bool withConsumers, CancellationToken cancellation)
+    public ValueTask<TopicInfo?> FindAsync(string name, bool withConsumers, CancellationToken cancellation) =>
+        FindAsync(name, new TopicQuery { Consumers = withConsumers }, cancellation);
+
+    /// <summary>The same with any query.</summary>
+    public async ValueTask<TopicInfo?> FindAsync(string name, TopicQuery asked, CancellationToken cancellation)
     {
-        byte[] query = TopicCommand.Query(name, new TopicQuery { Consumers = withConsumers });
+        byte[] query = TopicCommand.Query(name, asked);
         ClientResult result = await _traced.SendAsync("describe", query, false, cancellation).ConfigureAwait(false);
         return TopicResponses.ListOf(result).FirstOrDefault();
     }
@@ -99,18 +103,30 @@ internal sealed class TopicRequests(ICommandClient client)
 
     /// <summary>The id and the partitions of a topic, which is created if it is missing.</summary>
     public async ValueTask<TopicResult> OpenAsync(string name) =>
-        (await OpenWithFilesAsync(name).ConfigureAwait(false)).Topic;
+        ResultOf(await FindOrCreateAsync(name).ConfigureAwait(false));
 
-    /// <summary>The same with <see cref="TopicInfo.Files"/>, which stays when the topic gets more partitions.</summary>
-    public async ValueTask<(TopicResult Topic, ulong Files)> OpenWithFilesAsync(string name)
+    /// <summary>The same as a description, with the <see cref="TopicInfo.FormerPublishes"/> of a producer.</summary>
+    public async ValueTask<TopicInfo> FindOrCreateAsync(string name, string producer = "")
     {
-        if (await FindAsync(name, false, default).ConfigureAwait(false) is { } found)
-            return (ResultOf(found), found.Files);
+        if (await FindAsync(name, new TopicQuery { Producer = producer }, default).ConfigureAwait(false) is { } found)
+            return found;
         TopicReply reply = await TryAsync(new TopicStep { Kind = Kind.Create, Topic = name }, default)
             .ConfigureAwait(false);
-        return reply.Failure is Failure.None or Failure.Exists
-            ? (reply.Results[0], reply.Results[0].TopicId)
-            : throw TopicException.Of(reply);
+        if (reply.Failure is not (Failure.None or Failure.Exists))
+            throw TopicException.Of(reply);
+        TopicResult created = reply.Results[0];
+        return new TopicInfo
+        {
+            Name = name,
+            Id = created.TopicId,
+            Files = created.TopicId,
+            Settings = new()
+            {
+                Partitions = created.Partitions,
+                Partitioner = created.Partitioner,
+                Compact = created.Compact,
+            },
+        };
     }
 
     /// <summary>Describes the topics of all groups that begin with a prefix, by name.</summary>

@@ -50,9 +50,12 @@ internal static class ConsumerFindings
         string errors = isQueue
             ? $"Check that its workers run. Client consumer jobs {words} shows the error"
             : "The log of its process has the error";
+        string others = consumer.Progress.HoldsBoundary
+            ? ", and with it all messages since the topic has got more partitions"
+            : "";
         return FindingCatalogue.PartitionHeld.Of(
             $"{(isQueue ? "job" : "message")} {holder.Offset} has held up partition {holder.Partition} of consumer "
-                + $"{consumer.Consumer} of topic {consumer.Topic} for {time}",
+                + $"{consumer.Consumer} of topic {consumer.Topic} for {time}{others}",
             $"{errors}. Fix the cause, or go on without it: Client consumer give-up {words} -job {holder.Offset} "
                 + $"-partition {holder.Partition}");
     }

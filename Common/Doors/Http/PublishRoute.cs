@@ -15,6 +15,9 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
 {
     private const int KnownTopicsMax = 4_096;
 
+    // How often a request is divided anew because its topic has just changed.
+    private const int RetriesMax = 3;
+
     private static readonly string[] Parameters =
     [
         "key", "header", "producer_time_ms", "partition", "offset", "batch", "tombstone", "lane", "number",
@@ -22,7 +25,7 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
     ];
 
     // Saves a lane's single message without a key the read of its topic. It is emptied at its limit.
-    private readonly ConcurrentDictionary<string, TopicResult> _knownTopics = new();
+    private readonly ConcurrentDictionary<string, TopicInfo> _knownTopics = new();
 
     public async Task AnswerAsync(HttpContext context)
     {
@@ -49,27 +52,37 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
         bool spreadsOne = lane is not null && messages is [{ Partition: null, Message.HasKey: false }];
         bool divides = spreadsOne || messages is not [{ Origin: null }];
         bool hasConditions = TopicConditions.Of(context) is { MustExist: true } or { MustBeMissing: true };
-        if (spreadsOne && !hasConditions && _knownTopics.TryGetValue(topic, out TopicResult? known))
+        for (int retries = 0; ; retries++)
         {
+            if (!spreadsOne || hasConditions || !_knownTopics.TryGetValue(topic, out TopicInfo? current))
+            {
+                current = await OpenAsync(context, topic, divides, producer).ConfigureAwait(false);
+                // With those, each request must ask whether it is a repeat.
+                if (spreadsOne && !current!.HasFormerPublishes)
+                    Remember(topic, current);
+            }
             try
             {
-                await AnswerWithAsync(known).ConfigureAwait(false);
+                await AnswerWithAsync(current).ConfigureAwait(false);
                 return;
             }
-            catch (ProblemException refusal) when (refusal.Problem.Code == "no_topic")
+            catch (ProblemException refusal)
+                when (refusal.Problem.Code == "no_topic" && !hasConditions && retries < RetriesMax)
             {
-                // The step has the topic's id, which changes with the number of partitions, so nothing was stored.
+                // The steps have the topic's id, which changes with the number of partitions. Either nothing was
+                // stored, or the request has a producer by which its stored parts are recognized.
                 _knownTopics.TryRemove(topic, out _);
             }
         }
-        TopicResult? current = await OpenAsync(context, topic, divides).ConfigureAwait(false);
-        if (spreadsOne)
-            Remember(topic, current!);
-        await AnswerWithAsync(current).ConfigureAwait(false);
 
-        async Task AnswerWithAsync(TopicResult? opened)
+        async Task AnswerWithAsync(TopicInfo? described)
         {
-            IGrouping<int?, int>[] parts = [.. Divide(messages, divides ? opened : null, producer, lane)];
+            TopicResult? opened = described is null ? null : TopicRequests.ResultOf(described);
+            List<int> rest = [.. Enumerable.Range(0, messages.Length)];
+            Dictionary<IGrouping<int?, int>, TopicResult> stored = [];
+            if (divides && !timer.AreGiven && described is { FormerPublishes.Count: > 0 })
+                stored = TakeStored(new FormerPublishes(described), opened!, rest);
+            IGrouping<int?, int>[] parts = [.. Divide(messages, rest, divides ? opened : null, producer, lane)];
             if (offset is not null && parts.Length > 1)
                 throw new ProblemException(Problem.BadRequest("offset needs one partition", "Add ?partition=N"));
             TopicStep[] steps = [.. parts.Select(part => StepOf(part, opened))];
@@ -78,7 +91,8 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
                 await ScheduleAsync(context, TimerRoutes.Apply(timer, steps[0])).ConfigureAwait(false);
                 return;
             }
-            TopicResult[] results = await PublishAsync(parts, steps).ConfigureAwait(false);
+            parts = [.. stored.Keys, .. parts];
+            TopicResult[] results = await PublishAsync(parts, [.. stored.Values], steps).ConfigureAwait(false);
             JsonNode?[] places = PlacesOf(parts, results);
             if (results.Any(IsOvertaken))
             {
@@ -87,6 +101,25 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
             }
             await TopicRoutes.RespondAsync(context, budget, isBatch ? new JsonArray(places) : places[0]!)
                 .ConfigureAwait(false);
+        }
+
+        // The parts that an earlier try has stored when the topic had fewer partitions. They leave the rest.
+        Dictionary<IGrouping<int?, int>, TopicResult> TakeStored(
+            FormerPublishes former, TopicResult opened, List<int> rest)
+        {
+            Dictionary<IGrouping<int?, int>, TopicResult> stored = [];
+            int highest = messages.Max(one => one.Partition) ?? 0;
+            foreach ((uint boundary, int partitions) in former.Periods.Where(one => one.Partitions > highest))
+            {
+                var then = new TopicResult(opened) { Partitions = (uint)partitions };
+                foreach (IGrouping<int?, int> part in Divide(messages, rest, then, producer, lane))
+                {
+                    if (former.Find(boundary, part.Key!.Value, lane?.SequenceOf(hash!) ?? 1, part.Count()) is { } found)
+                        stored[part] = found;
+                }
+                rest.RemoveAll(stored.Keys.SelectMany(part => part).ToHashSet().Contains);
+            }
+            return stored;
         }
 
         TopicStep StepOf(IGrouping<int?, int> part, TopicResult? opened)
@@ -152,10 +185,10 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
     // The indexes of the messages by partition. Those without a key stay together, except that a lane gives them to
     // the partitions in turn. Either way, a retry puts them where it did.
     private static IEnumerable<IGrouping<int?, int>> Divide(
-        PostedMessage[] messages, TopicResult? topic, string producer, PostedLane? lane)
+        PostedMessage[] messages, List<int> indexes, TopicResult? topic, string producer, PostedLane? lane)
     {
         if (topic is null)
-            return Enumerable.Range(0, messages.Length).GroupBy(index => messages[index].Partition);
+            return indexes.GroupBy(index => messages[index].Partition);
         int count = (int)topic.Partitions;
         if (messages.Max(one => one.Partition) is { } highest && highest >= count)
         {
@@ -166,11 +199,10 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
         int? PartitionOf(PostedMessage one, long turn) => one.Partition ?? (one.Origin % count)
             ?? PartitionChoice.Of(count, one.Message.HasKey, one.Message.Key.Span, producer, turn, topic.Partitioner)
             ?? any;
-        return Enumerable.Range(0, messages.Length)
-            .GroupBy(index => PartitionOf(messages[index], lane?.TurnOf(index, messages.Length, count) ?? 1));
+        return indexes.GroupBy(index => PartitionOf(messages[index], lane?.TurnOf(index, messages.Length, count) ?? 1));
     }
 
-    private void Remember(string name, TopicResult topic)
+    private void Remember(string name, TopicInfo topic)
     {
         if (_knownTopics.Count >= KnownTopicsMax)
             _knownTopics.Clear();
@@ -178,17 +210,18 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
     }
 
     // The cluster creates the topic and chooses the partition of a single message itself.
-    private async ValueTask<TopicResult?> OpenAsync(HttpContext context, string topic, bool divides)
+    private async ValueTask<TopicInfo?> OpenAsync(HttpContext context, string topic, bool divides, string producer)
     {
         var conditions = TopicConditions.Of(context);
         if (conditions.MustBeMissing)
             throw new ProblemException(Problem.BadRequest("a publish cannot have If-None-Match: *", "Use ?offset"));
         if (!conditions.MustExist)
-            return divides ? await requests.OpenAsync(topic).ConfigureAwait(false) : null;
+            return divides ? await requests.FindOrCreateAsync(topic, producer).ConfigureAwait(false) : null;
         // A step with the id of its topic does not create one.
-        TopicInfo? found = await requests.FindAsync(topic, false, context.RequestAborted).ConfigureAwait(false);
+        TopicInfo? found = await requests
+            .FindAsync(topic, new TopicQuery { Producer = producer }, context.RequestAborted).ConfigureAwait(false);
         conditions.Check(found?.Id, exists: found is not null);
-        return TopicRequests.ResultOf(found!);
+        return found;
     }
 
     private async Task ScheduleAsync(HttpContext context, TopicStep step)
@@ -199,9 +232,9 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
     }
 
     // A transaction cannot name a producer, so with one each partition gets its own command.
-    private async Task<TopicResult[]> PublishAsync(IGrouping<int?, int>[] parts, TopicStep[] steps)
+    private async Task<TopicResult[]> PublishAsync(IGrouping<int?, int>[] parts, TopicResult[] stored, TopicStep[] steps)
     {
-        if (steps.Length == 1 || steps[0].Producer.Length == 0)
+        if (stored.Length == 0 && (steps.Length == 1 || steps[0].Producer.Length == 0))
         {
             if (steps.Length > TopicLimits.StepsMax)
             {
@@ -215,7 +248,7 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
         try
         {
             TopicResult[][] results = await Task.WhenAll(commands).ConfigureAwait(false);
-            return [.. results.Select(one => one[0])];
+            return [.. stored, .. results.Select(one => one[0])];
         }
         catch (Exception error) when (Problem.Of(error) is { } problem)
         {
@@ -223,7 +256,7 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
             // A client that has batched the messages of several callers must tell each what became of its own.
             if (commands.All(HasKnownOutcome))
             {
-                List<TopicResult?> applied = [];
+                List<TopicResult?> applied = [.. stored];
                 foreach (Task<TopicResult[]> command in commands)
                     applied.Add(command.IsFaulted ? null : (await command.ConfigureAwait(false))[0]);
                 fields["places"] = new JsonArray(PlacesOf(parts, applied));

@@ -79,6 +79,10 @@ internal sealed class KafkaTopicAdmin(TopicRequests requests, KafkaTopics topics
             TopicReply reply = await requests.TryAsync(step, default).ConfigureAwait(false);
             return reply.Failure == Failure.None ? default : OutcomeOf(reply);
         }
+        catch (ClientException error) when (error.Result.Payload.Span.SequenceEqual(RefusalReason.CommandVersion))
+        {
+            return new(KafkaError.PolicyViolation, error.Message);
+        }
         catch (ChorusClientException error)
         {
             return new(call.Unreachable(KafkaError.RequestTimedOut), error.Message);

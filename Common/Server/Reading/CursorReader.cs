@@ -4,10 +4,12 @@ using Chorus.Common.Protocol;
 namespace Chorus.Common.Reading;
 
 /// <summary>Fetches what follows a cursor: one page at a time, from the partitions in turn.</summary>
+/// <remarks>A partition that has reached a boundary waits until all have, which keeps each key in order.</remarks>
 internal sealed class CursorReader
 {
     private readonly SharedReads _reads;
     private readonly string _name;
+    private readonly IReadOnlyList<TopicBoundary> _boundaries;
     private readonly ulong[] _firsts;
     private readonly ulong[] _ends;
     private readonly Queue<ReadResult> _pages = [];
@@ -18,6 +20,7 @@ internal sealed class CursorReader
     public CursorReader(SharedReads reads, string name, TopicInfo topic, TopicCursor cursor)
     {
         (_reads, _name, Cursor) = (reads, name, cursor);
+        _boundaries = topic.Boundaries;
         PartitionInfo[] ranges = [.. cursor.Offsets.Select((_, i) => topic.Partitions[cursor.PartitionAt(i)])];
         _firsts = [.. ranges.Select(range => range.First)];
         _ends = [.. ranges.Select(range => range.End)];
@@ -37,7 +40,14 @@ internal sealed class CursorReader
     public int HeldBytes { get; private set; }
 
     /// <summary>Whether messages are known to follow the cursor.</summary>
-    public bool HasMore => _ends.Where((end, i) => Cursor.Offsets[i] < end).Any();
+    public bool HasMore
+    {
+        get
+        {
+            TopicBoundary? boundary = Cursor.NextOf(_boundaries);
+            return _ends.Where((end, i) => Cursor.Offsets[i] < Math.Min(end, boundary.EndOf(i))).Any();
+        }
+    }
 
     private TimeProvider Time => _reads.Time;
 
@@ -51,25 +61,27 @@ internal sealed class CursorReader
     public async ValueTask<(int Index, ReadResult Read)?> NextAsync(
         uint pageBytes, TimeSpan wait, CancellationToken cancellation)
     {
+        TopicBoundary? boundary = Cursor.NextOf(_boundaries);
         // A reader that stays behind in one partition never waits, and must still hear of the others' messages.
         if (_pages.Count == 0 && HasMore && Time.GetElapsedTime(_askedAt).TotalMilliseconds >= SharedReads.WaitMs
-            && WaitAtEnds(pageBytes, waitMs: 1) is { } asking)
+            && WaitAtEnds(boundary, pageBytes, waitMs: 1) is { } asking)
             Note(await asking.WaitAsync(cancellation).ConfigureAwait(false));
         for (long start = Time.GetTimestamp(); ;)
         {
             if (_pages.TryDequeue(out ReadResult? arrived))
-                return (IndexOf(arrived), arrived);
+                return (IndexOf(arrived), arrived.Before(boundary.EndOf(IndexOf(arrived))));
             for (int tried = 0; tried < _ends.Length; tried++)
             {
                 int index = _turn;
                 _turn = (_turn + 1) % _ends.Length;
-                if (await TryFetchAsync(index, pageBytes, cancellation).ConfigureAwait(false) is { } page)
-                    return (index, page);
+                if (Cursor.Offsets[index] < boundary.EndOf(index)
+                    && await TryFetchAsync(index, pageBytes, cancellation).ConfigureAwait(false) is { } page)
+                    return (index, page.Before(boundary.EndOf(index)));
             }
             TimeSpan left = wait - Time.GetElapsedTime(start);
             if (left < TimeSpan.FromMilliseconds(1))
                 return null;
-            Task<ReadResult> waiting = WaitAtEnds(pageBytes, SharedReads.WaitMs)!;
+            Task<ReadResult> waiting = WaitAtEnds(boundary, pageBytes, SharedReads.WaitMs)!;
             await ((Task)waiting).WaitAsync(left, Time, cancellation)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellation.ThrowIfCancellationRequested();
@@ -83,11 +95,11 @@ internal sealed class CursorReader
     private (uint, ulong) PositionAt(int index) => ((uint)Cursor.PartitionAt(index), Cursor.Offsets[index]);
 
     // Null if every partition has a backlog.
-    private Task<ReadResult>? WaitAtEnds(uint pageBytes, uint waitMs)
+    private Task<ReadResult>? WaitAtEnds(TopicBoundary? boundary, uint pageBytes, uint waitMs)
     {
         _askedAt = Time.GetTimestamp();
-        (uint, ulong)[] positions =
-            [.. Enumerable.Range(0, _ends.Length).Where(i => Cursor.Offsets[i] >= _ends[i]).Select(PositionAt)];
+        bool Waits(int index) => Cursor.Offsets[index] >= _ends[index] && Cursor.Offsets[index] < boundary.EndOf(index);
+        (uint, ulong)[] positions = [.. Enumerable.Range(0, _ends.Length).Where(Waits).Select(PositionAt)];
         var limits = new TopicFetch { TopicId = Cursor.TopicId, BytesMax = pageBytes, WaitMs = waitMs };
         return positions.Length == 0 ? null : _reads.ReadAsync(_name, limits.At(positions));
     }

@@ -110,20 +110,11 @@ internal sealed class MessageResponse(
         bool hasMore = false;
         try
         {
-            if (_found is null && _countsOnlyMatches)
-                await SearchForwardsAsync(reader, Filter!).ConfigureAwait(false);
-            else if (_found is null || Left() > TimeSpan.Zero)
-                await FillPageAsync(() => CopyAsync(reader, Filter is null ? Left() : default)).ConfigureAwait(false);
-            if (Filter is not null && !reader.HasMore && Left() > TimeSpan.Zero)
+            await ReadAcrossGrowthAsync(reader, async current =>
             {
-                // The limits have bounded the search of the backlog. From here on, only matches count.
-                _count = 0;
-                _bytes = 0;
-                _hasAdvanced = false;
-                using Subscriber subscriber = Subscribe(reader, Filter);
-                await FillPageAsync(() => DeliverAsync(subscriber, reader, Left())).ConfigureAwait(false);
-                hasMore = subscriber.HasMore;
-            }
+                reader = current;
+                hasMore = await CopyToPageAsync(current, Left).ConfigureAwait(false);
+            }).ConfigureAwait(false);
         }
         catch (Exception error) when ((HasBegun || _hasAdvanced) && Problem.Of(error) is not null)
         {
@@ -163,7 +154,7 @@ internal sealed class MessageResponse(
                 reader = await TryOpenLaterAsync().ConfigureAwait(false);
             }
             if (reader is not null)
-                await FollowAsync(reader).ConfigureAwait(false);
+                await ReadAcrossGrowthAsync(reader, current => FollowAsync(reader = current)).ConfigureAwait(false);
             // Without the position, a client that reconnects would pass the same messages again, and never get further.
             if (IsFull)
                 Events.WritePositionIfMoved(reader?.Cursor);
@@ -178,6 +169,50 @@ internal sealed class MessageResponse(
             else
                 WriteEnd("gone", problem, null);
         }
+    }
+
+    // Reads again with a new reader whenever the topic has got more partitions.
+    private async Task ReadAcrossGrowthAsync(CursorReader reader, Func<CursorReader, Task> read)
+    {
+        while (true)
+        {
+            try
+            {
+                await read(reader).ConfigureAwait(false);
+                return;
+            }
+            catch (TopicGoneException)
+            {
+                if (await FindGrownAsync().ConfigureAwait(false) is not { } grown)
+                    throw;
+                _table = new TableGuard(grown, pages.IsArchive);
+                reader = ReaderAt(reader.Cursor.In(grown), grown);
+            }
+        }
+    }
+
+    private async ValueTask<TopicInfo?> FindGrownAsync()
+    {
+        TopicInfo? found = await pages.FindAsync(topic, stop).ConfigureAwait(false);
+        return found?.Boundaries.HasFormerId(_table!.Topic.Id) == true ? found : null;
+    }
+
+    // Returns whether a subscriber has left messages unread.
+    private async Task<bool> CopyToPageAsync(CursorReader reader, Func<TimeSpan> left)
+    {
+        if (_found is null && _countsOnlyMatches)
+            await SearchForwardsAsync(reader, Filter!).ConfigureAwait(false);
+        else if (_found is null || left() > TimeSpan.Zero)
+            await FillPageAsync(() => CopyAsync(reader, Filter is null ? left() : default)).ConfigureAwait(false);
+        if (Filter is null || reader.HasMore || left() <= TimeSpan.Zero)
+            return false;
+        // The limits have bounded the search of the backlog. From here on, only matches count.
+        _count = 0;
+        _bytes = 0;
+        _hasAdvanced = false;
+        using Subscriber subscriber = Subscribe(reader, Filter);
+        await FillPageAsync(() => DeliverAsync(subscriber, reader, left())).ConfigureAwait(false);
+        return subscriber.HasMore;
     }
 
     private async Task FillPageAsync(Func<ValueTask<bool>> addPage)
@@ -353,6 +388,23 @@ internal sealed class MessageResponse(
 
     // Null if the topic does not exist yet, or the ticket of a stream has expired.
     private async ValueTask<CursorReader?> TryOpenAsync()
+    {
+        while (true)
+        {
+            try
+            {
+                return await TryOpenOnceAsync().ConfigureAwait(false);
+            }
+            // A search has met a new id.
+            catch (TopicGoneException)
+            {
+                if (await FindGrownAsync().ConfigureAwait(false) is null)
+                    throw;
+            }
+        }
+    }
+
+    private async ValueTask<CursorReader?> TryOpenOnceAsync()
     {
         (TopicInfo? info, _doubt) = await pages.FindCurrentAsync(topic, IsPlausible, stop).ConfigureAwait(false);
         if (info is null)

@@ -77,8 +77,7 @@ internal sealed record TopicPlace
         ITopicPages pages, string name, TopicInfo topic, int? partition, CancellationToken cancellation)
     {
         int count = topic.Partitions.Count;
-        if (Cursor is not null
-            && (Cursor.TopicId != topic.Id || (Cursor.Only is null && Cursor.Offsets.Length != count)))
+        if (Cursor is not null && !topic.Fits(Cursor.TopicId, Cursor.Only is null ? Cursor.Offsets.Length : count))
             throw TopicProblems.Gone(name);
         if (Cursor?.Only is { } own && (partition ??= own) != own)
             throw new ProblemException(Problem.BadRequest($"the cursor is of partition {own}", "Leave partition out"));
@@ -96,7 +95,7 @@ internal sealed record TopicPlace
         {
             int number = found.PartitionAt(i);
             PartitionInfo range = topic.Partitions[number];
-            found.Offsets[i] = Cursor?.Offsets[Cursor.Only is null ? number : 0] ?? Offset
+            found.Offsets[i] = Cursor?.Offsets.ElementAtOrDefault(Cursor.Only is null ? number : 0) ?? Offset
                 ?? (IsEnd ? range.End : await FindOldestAsync(pages, name, topic, number, cancellation)
                     .ConfigureAwait(false));
             if (found.Offsets[i] > range.End && (!pages.MayLag || IsEndConfirmed))
@@ -133,7 +132,7 @@ internal sealed record TopicPlace
             .ConfigureAwait(false);
         return found.Outcome switch
         {
-            ReadOutcome.TopicGone => throw TopicProblems.Gone(name),
+            ReadOutcome.TopicGone => throw new TopicGoneException(name),
             ReadOutcome.Wait => throw found.ToException(),
             _ => found.Offset,
         };

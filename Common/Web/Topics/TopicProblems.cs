@@ -40,7 +40,7 @@ internal static class TopicProblems
     /// <summary>The topic of a cursor no longer exists.</summary>
     public static ProblemException Gone(string topic) => new(new Problem(
         410, "topic_gone", "The topic is gone",
-        $"the cursor is of another topic, or topic {topic} was deleted or restored since, or got more partitions",
+        $"the cursor is of another topic, or topic {topic} {TopicReading.GoneText}",
         "Read again with from=start or from=end"));
 
     /// <summary>This server cannot deliver at the moment.</summary>

@@ -100,28 +100,20 @@ public sealed class PublishingTests : IAsyncLifetime
         await _store.FlushAsync();
     }
 
-    [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public async Task A_named_producer_must_repeat_what_failed_only_if_its_topic_has_grown(bool grows)
+    [Fact]
+    public async Task A_named_producer_owes_nothing_to_a_topic_that_was_deleted()
     {
         TopicClient topic = _store.Topic("t");
         Task<PublishResult> PublishAsync(int sequence) =>
             topic.PublishAsync("", new() { Producer = "import", Sequence = sequence, Key = "k" });
         await PublishAsync(1);
-        if (!grows && await topic.DeleteAsync())
-            await topic.CreateAsync(new() { Partitions = 2 });
-        await topic.ConfigureAsync(new() { Partitions = 2 });
-        TopicException failure = await Assert.ThrowsAsync<TopicException>(() => PublishAsync(2));
-
-        if (grows)
-        {
-            Assert.Same(failure, (await Assert.ThrowsAsync<TopicException>(() => PublishAsync(3))).InnerException);
-            await PublishAsync(2);
-        }
+        await topic.DeleteAsync();
+        await topic.CreateAsync(new() { Partitions = 2 });
+        await Assert.ThrowsAsync<TopicException>(() => PublishAsync(2));
 
         await PublishAsync(3);
-        Assert.Equal(grows ? 3 : 1, (await topic.DescribeAsync())!.Partitions.Sum(partition => partition.End));
+
+        Assert.Equal(1, (await topic.DescribeAsync())!.Partitions.Sum(partition => partition.End));
     }
 
     [Fact]

@@ -99,6 +99,8 @@ internal enum Situation : byte
     JobFinishedInOrder,
     PartitionHeldUp,
     OrderBegunWithOpenJobs,
+    JobHeldAtBoundary,
+    BoundaryPassedByMember,
     RunningJobClaimed,
     DelayEndedByOperator,
     AttemptExcused,

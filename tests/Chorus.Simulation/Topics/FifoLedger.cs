@@ -31,8 +31,12 @@ internal sealed class FifoLedger(Situations seen)
         {
             if (taken.Offset != queue.FloorOf((int)taken.Partition))
                 throw new Violation("a FIFO queue hands out the oldest job of a partition", $"{step} gets {taken}");
-            IEnumerable<JobReceipt> neighbours = open.Where(one => one.Partition == taken.Partition);
-            foreach (JobReceipt other in neighbours.Where(one => one.Offset != taken.Offset))
+            if (queue.IsHeldBack((int)taken.Partition, taken.Offset))
+                throw new Violation("a FIFO queue waits at a boundary", $"{step} gets {taken}");
+            bool MayShareKey(JobReceipt other) => other.Partition == taken.Partition
+                ? other.Offset != taken.Offset
+                : queue.PeriodOf(other) != queue.PeriodOf(taken);
+            foreach (JobReceipt other in open.Where(MayShareKey))
                 Displace(queue.JobOf(other), taken, timeMicros);
         }
         if (queue.IsPaused || result.Jobs.Count == step.Count)
@@ -40,7 +44,11 @@ internal sealed class FifoLedger(Situations seen)
         int[] left = [.. queue.BusyPartitions.Except(result.Jobs.Select(job => (int)job.Receipt.Partition))];
         seen.NoteIf(result.Jobs.Count > 0 && left.Length > 0, Situation.PartitionHeldUp);
         bool hasRoom = open.Length + result.Jobs.Count < JobRules.OpenJobsMax;
-        if (hasRoom && left.Except(open.Select(job => (int)job.Partition)).Any())
+        int[] free = [.. left.Where(partition => !queue.IsHeldBack(partition, queue.FloorOf(partition)))];
+        seen.NoteIf(free.Length < left.Length, Situation.JobHeldAtBoundary);
+        // One that is running behind a boundary holds up all before it.
+        bool hasLaterJob = open.Any(job => queue.IsHeldBack((int)job.Partition, job.Offset));
+        if (hasRoom && !hasLaterJob && free.Except(open.Select(job => (int)job.Partition)).Any())
             throw new Violation("a job holds up only its own partition", $"{step} gets {result}");
     }
 
@@ -53,6 +61,8 @@ internal sealed class FifoLedger(Situations seen)
         ulong oldest = queue.FloorOf((int)receipt.Partition);
         if (receipt.Offset != oldest)
             throw new Violation("the effects of a partition commit in order", $"{receipt} has overtaken job {oldest}");
+        if (queue.IsHeldBack((int)receipt.Partition, receipt.Offset))
+            throw new Violation("effects commit in order across a boundary", $"{receipt} has overtaken a job");
     }
 
     // The other open jobs of the partition must not be running, and their receipts are void from here on.

@@ -278,6 +278,8 @@ internal sealed class ModelQueue(ModelTopic topic)
 
     public bool IsFifo { get; set; }
 
+    public ModelTopic Topic => topic;
+
     /// <summary>The partitions that have a message which is not finished.</summary>
     public IEnumerable<int> BusyPartitions =>
         topic.Partitions.Index().Where(one => FloorOf(one.Index) < one.Item.End).Select(one => one.Index);
@@ -320,9 +322,17 @@ internal sealed class ModelQueue(ModelTopic topic)
         _floors[partition] = Math.Min(FloorOf(partition), offset);
         _jobs[(partition, offset)] = new ModelJob();
         // A later job that is under way may still finish first.
-        foreach (JobReceipt open in OpenJobs.Where(one => one.Partition == partition).ToArray())
-            JobOf(open).IsInOrder = false;
+        foreach (JobReceipt open in OpenJobs.ToArray())
+        {
+            if (open.Partition == partition || PeriodOf(open) > topic.PeriodOf(partition, offset))
+                JobOf(open).IsInOrder = false;
+        }
     }
+
+    public int PeriodOf(JobReceipt job) => topic.PeriodOf((int)job.Partition, job.Offset);
+
+    /// <summary>Whether a job lies behind a boundary before which another one is not finished.</summary>
+    public bool IsHeldBack(int partition, ulong offset) => topic.IsHeldBack(partition, offset, FloorOf);
 
     /// <summary>It is no FIFO queue any more.</summary>
     public void EndOrder()

@@ -146,16 +146,26 @@ internal sealed class MemberProgram(TopicCaller caller, bool isHosted, HashSet<(
         {
             if (reader.Partition.IsLost)
                 return;
+            ReadScope scope = reader.Partition.Scope;
+            if (offset >= scope.Until)
+            {
+                Later(20_000, () => Fetch(reader, offset));
+                return;
+            }
             var fetch = new TopicFetch
             {
-                TopicId = reader.TopicId,
+                TopicId = scope.TopicId,
                 Partition = reader.Partition.Number,
                 Offset = offset,
                 BytesMax = 1_000,
                 WaitMs = _caller.MayWait ? 200u : 0,
             };
             string server = _caller.AnyServer();
-            _caller.Fetch(server, TopicOperator.Jobs, fetch, page => Process.Run(() => OnPage(reader, offset, page)));
+            _caller.Fetch(server, TopicOperator.Jobs, fetch, page => Process.Run(() =>
+            {
+                page?.Next = Math.Min(page.Next, scope.Until);
+                OnPage(reader, offset, page);
+            }));
         }
 
         private void OnPage(Reader reader, ulong offset, TopicPage? page)
@@ -196,7 +206,7 @@ internal sealed class MemberProgram(TopicCaller caller, bool isHosted, HashSet<(
             {
                 Kind = TopicStep.Types.Kind.Trim,
                 Topic = TopicOperator.Jobs,
-                TopicId = reader.TopicId,
+                TopicId = reader.Partition.Scope.TopicId,
                 Partition = reader.Partition.Number,
                 Offset = offset + 1,
                 Member = TopicOperator.Signature,
@@ -227,6 +237,7 @@ internal sealed class MemberProgram(TopicCaller caller, bool isHosted, HashSet<(
                 return;
             }
             Process.CheckLease();
+            _caller.Ledger.CheckBoundary(reader.TopicId, Consumer, (int)reader.Partition.Number, offset);
             if (_program.IsHosted && reader.Partition.Assignment.Watch.Suspects(offset))
                 _caller.Write(TopicCommand.Write(reader.Partition.MarkOf(offset, begins: true)), _ => { });
             Later(IsFaulty(0.05) ? 400_000 : 500, () => Commit(reader, offset));

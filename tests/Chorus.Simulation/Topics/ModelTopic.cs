@@ -18,6 +18,9 @@ internal sealed class ModelTopic(string name, ulong id, TopicSettings settings)
     public ModelPartition[] Partitions { get; private set; } =
         [.. Enumerable.Range(0, (int)settings.Partitions).Select(_ => new ModelPartition())];
 
+    /// <summary>The ends of its partitions whenever it has got more of them with command version 10.</summary>
+    public List<ulong[]> Boundaries { get; } = [];
+
     /// <summary>All batches, oldest first.</summary>
     public List<(int Partition, ulong End, int Bytes, long TimeMicros)> Batches { get; } = [];
 
@@ -72,6 +75,14 @@ internal sealed class ModelTopic(string name, ulong id, TopicSettings settings)
         if (settings.Bytes > 0)
             SmallestLimit = Math.Min(SmallestLimit, settings.Bytes);
     }
+
+    /// <summary>How many boundaries lie before a message.</summary>
+    public int PeriodOf(int partition, ulong offset) =>
+        Boundaries.Count(ends => offset >= ends.ElementAtOrDefault(partition));
+
+    /// <summary>Whether a message lies behind a boundary that a consumer with these offsets has not reached.</summary>
+    public bool IsHeldBack(int partition, ulong offset, Func<int, ulong> offsetIn) => Boundaries
+        .Take(PeriodOf(partition, offset)).Any(ends => ends.Where((end, number) => offsetIn(number) < end).Any());
 
     /// <summary>Takes more partitions, and the id that comes with them.</summary>
     public void Grow(ulong next, uint partitions)

@@ -73,6 +73,15 @@ internal sealed class TopicLedger
     public bool IsPaused(TopicStep step) =>
         _log.Store.Topics.Find(step.Topic)?.Consumers.GetValueOrDefault(step.Consumer)?.Info.Paused ?? false;
 
+    /// <summary>A member of an ordered consumer begins a message.</summary>
+    public void CheckBoundary(ulong topicId, string consumer, int partition, ulong offset)
+    {
+        ModelTopic topic = _byId[topicId];
+        _seen.NoteIf(topic.PeriodOf(partition, offset) > 0, Situation.BoundaryPassedByMember);
+        if (topic.IsHeldBack(partition, offset, number => topic.Partitions[number].Positions[consumer].Offset))
+            throw new Violation("a member waits at a boundary", $"it begins offset {offset} of partition {partition}");
+    }
+
     /// <summary>Whether a message has been published.</summary>
     public bool Has(string stream, long number) => _offsets.ContainsKey((stream, number));
 
@@ -204,7 +213,7 @@ internal sealed class TopicLedger
         }
         ModelTopic topic = Find(step.Topic) ?? Create(step, result);
         if ((step.Kind == Kind.Grow ? !_byId.TryAdd(result.TopicId, topic) : result.TopicId != topic.Id)
-            || (step.TopicId != 0 && step.TopicId != topic.Id))
+            || (step.TopicId != 0 && step.TopicId != topic.Id && !MayNameFormerId(step, topic)))
             throw new Violation("an id names one topic", $"{step.Kind} for {step.TopicId} changes {topic.Id}");
         switch (step.Kind)
         {
@@ -216,6 +225,8 @@ internal sealed class TopicLedger
                 break;
             case Kind.Grow:
                 _seen.NoteIf(topic.Partitions[0].Positions.Count > 0, Situation.TopicGrownWithConsumers);
+                if (_log.Store.Topics.EnabledVersion >= CommandVersions.SafeDefaults)
+                    topic.Boundaries.Add([.. topic.Partitions.Select(partition => partition.End)]);
                 topic.Grow(result.TopicId, step.Settings.Partitions);
                 break;
             case Kind.Commit:
@@ -261,6 +272,9 @@ internal sealed class TopicLedger
                 break;
         }
     }
+
+    private bool MayNameFormerId(TopicStep step, ModelTopic topic) =>
+        step.Kind is Kind.Commit or Kind.Mark && _byId.GetValueOrDefault(step.TopicId) == topic;
 
     private static TopicSettings SettingsOf(TopicStep step)
     {

@@ -97,6 +97,8 @@ public sealed class CommandVersionTests : IDisposable
         {
             Assert.Equal(0, Run(replica, "topic", "create", "in-order"));
             Assert.Equal(0, Run(replica, "consumer", "set", "in-order", "ledger", "-fifo"));
+            Assert.NotEqual(0, Run(replica, "topic", "set", "in-order", "-partitions", "2"));
+            Assert.Contains("has the FIFO queue ledger", _program.Error, StringComparison.Ordinal);
             Assert.Equal(0, Run(replica, "command-version", "5", "-yes"));
             Assert.Equal("command version 9\n", _program.Out);
             Run(replica, "doctor");

@@ -46,6 +46,55 @@ public sealed class TopicRouteTests(DoorServers servers) : IDisposable
         Assert.True(JsonNode.DeepEquals(expected, messages), messages.ToJsonString());
     }
 
+    [Theory]
+    [InlineData("")]
+    [InlineData("&match=k*")]
+    public async Task A_cursor_and_a_stream_go_on_when_the_topic_gets_more_partitions(string filter)
+    {
+        string topic = $"grown{filter.Length}";
+        await AskAsync($"PUT {topic}", """{"partitions": 2}""", 201);
+        string cursor = (string)(await AskAsync($"GET {topic}/messages?from=start"))["cursor"]!;
+        Task<string[]> live = ReadStreamAsync();
+        for (int round = 0; round < 3; round++)
+        {
+            await AskAsync($"POST {topic}/messages?batch", KeyedBatch(round));
+            await AskAsync($"PUT {topic}", $$"""{"partitions": {{3 + (2 * round)}}}""");
+        }
+
+        List<string> paged = [];
+        for (bool hasMore = true; hasMore;)
+        {
+            JsonNode page = await AskAsync($"GET {topic}/messages?limit=7&from={cursor}{filter}");
+            paged.AddRange(page["messages"]!.AsArray().Select(message => (string)message!["value"]!));
+            (cursor, hasMore) = ((string)page["cursor"]!, (bool)page["more"]!);
+        }
+
+        string[] expected = [.. Enumerable.Range(0, 3).SelectMany(round => Enumerable.Repeat($"{round}", 10))];
+        Assert.Equal(expected, paged);
+        Assert.Equal(expected, await live);
+        Assert.Equal(expected, await ReadStreamAsync());
+
+        Task<string[]> ReadStreamAsync() => StreamAsync(topic, lastId: null, $"?from=start{filter}")
+            .Where(one => one.EventType == "message").Take(30)
+            .Select(one => (string)JsonNode.Parse(one.Data)!["value"]!).ToArrayAsync().AsTask();
+    }
+
+    [Theory]
+    [InlineData("")]
+    [InlineData("&lane=a&number=1")]
+    public async Task A_batch_that_is_repeated_after_more_partitions_gets_its_first_places(string lane)
+    {
+        string topic = $"repeated-grown{lane.Length}";
+        await AskAsync($"PUT {topic}", """{"partitions": 2}""", 201);
+        JsonNode first = await AskAsync($"POST {topic}/messages?batch{lane}", KeyedBatch(0), key: "once");
+        await AskAsync($"PUT {topic}", """{"partitions": 7}""");
+
+        JsonNode repeat = await AskAsync($"POST {topic}/messages?batch{lane}", KeyedBatch(0), key: "once");
+
+        Assert.Equal(first.ToJsonString().Replace("false", "true", StringComparison.Ordinal), repeat.ToJsonString());
+        Assert.Equal(10, (await AskAsync($"GET {topic}/messages"))["messages"]!.AsArray().Count);
+    }
+
     [Fact]
     public async Task A_name_is_one_segment_whatever_it_contains()
     {
@@ -305,6 +354,9 @@ public sealed class TopicRouteTests(DoorServers servers) : IDisposable
         return events.Current;
     }
 
+    private static string KeyedBatch(int value) =>
+        string.Join('\n', Enumerable.Range(0, 10).Select(key => $$"""{"key": "k{{key}}", "value": "{{value}}"}"""));
+
     private async Task<JsonNode> RefusedAsync(string line, string? body, int status, string code)
     {
         JsonNode problem = await AskAsync(line, body, status);
@@ -324,9 +376,9 @@ public sealed class TopicRouteTests(DoorServers servers) : IDisposable
         return JsonNode.Parse(text.Length > 0 ? text : "{}")!;
     }
 
-    private async IAsyncEnumerable<SseItem<string>> StreamAsync(string topic, string? lastId)
+    private async IAsyncEnumerable<SseItem<string>> StreamAsync(string topic, string? lastId, string query = "")
     {
-        using var request = new HttpRequestMessage(HttpMethod.Get, $"topic/{topic}/messages");
+        using var request = new HttpRequestMessage(HttpMethod.Get, $"topic/{topic}/messages{query}");
         request.Headers.Add("Accept", "text/event-stream");
         if (lastId is not null)
             request.Headers.Add("Last-Event-ID", lastId);

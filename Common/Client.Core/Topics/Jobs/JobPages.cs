@@ -53,7 +53,20 @@ internal sealed class JobPages(TopicRequests requests)
         var reader = new PartitionReader(name, new TopicSources(requests.Client, name), fetch, Options);
         for (int fetches = 0; fetches < FetchesMax; fetches++)
         {
-            List<StoredMessage> messages = await reader.ReadAsync(cancellation).ConfigureAwait(false);
+            List<StoredMessage> messages;
+            try
+            {
+                messages = await reader.ReadAsync(cancellation).ConfigureAwait(false);
+            }
+            catch (TopicException error) when (error.Error == TopicError.NoTopic)
+            {
+                // The topic may have got more partitions since the take.
+                TopicInfo? found = await requests.PollAsync(name, cancellation).ConfigureAwait(false);
+                if (found?.Boundaries.HasFormerId(fetch.TopicId) != true)
+                    throw;
+                fetch.TopicId = found.Id;
+                continue;
+            }
             if (reader.Gap is not null)
                 return null;
             if (messages.Count == 0)

@@ -222,7 +222,7 @@ internal sealed class JobRunner
         }
         catch (TopicException error) when (error.Error == TopicError.NoTopic)
         {
-            // The topic has got more partitions, and with them a new id, or it is gone.
+            // The topic has another id, or it is gone.
             job.Release(TimeSpan.Zero, usesAttempt: false);
         }
         catch (ChorusClientException error) when (TopicResponses.IsOutage(error))

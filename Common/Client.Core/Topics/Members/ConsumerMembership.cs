@@ -33,6 +33,9 @@ internal sealed class ConsumerMembership
     private Action? _left;
     private bool _mayBeginAtEnd;
     private bool _awaitsTopic;
+
+    // The topic no longer has the id in its description. It may only have got more partitions.
+    private bool _hasTopicChanged;
     private bool _isPaused;
     private bool _mayBeMember;
     private bool _isAsking;
@@ -208,8 +211,9 @@ internal sealed class ConsumerMembership
     private void Ask()
     {
         long now = Requests.NowMs;
-        long renewAtMs = _topic is null ? long.MaxValue : _renewAtMs;
-        long describeAtMs = _topic is null || _handover is not null ? _describeAtMs : long.MaxValue;
+        bool needsTopic = _topic is null || _hasTopicChanged;
+        long renewAtMs = needsTopic ? long.MaxValue : _renewAtMs;
+        long describeAtMs = needsTopic || _handover is not null ? _describeAtMs : long.MaxValue;
         // The earlier one goes first, so that slow renewals cannot keep a handover from ending.
         long askAtMs = Math.Min(renewAtMs, describeAtMs);
         if (!_isAsking && now >= askAtMs)
@@ -240,7 +244,9 @@ internal sealed class ConsumerMembership
         _describeAtMs = Requests.NowMs + (IntervalMs / PollsPerInterval);
         if (!EndRequest(error))
             return;
-        if (_topic is null)
+        if (_hasTopicChanged && topic?.Continues(_topic!.Id) != true)
+            ForgetTopic();
+        if (_topic is null || _hasTopicChanged)
             Open(topic);
         else if (_handover?.IsOver(Requests.ConsumerIn(topic)?.Members ?? [], Requests.NowMs) == true)
         {
@@ -252,10 +258,10 @@ internal sealed class ConsumerMembership
 
     private void Open(TopicInfo? topic)
     {
-        if (Options.TopicId != 0 && topic?.Id != Options.TopicId)
+        _hasTopicChanged = false;
+        if (Options.TopicId != 0 && topic?.Continues(Options.TopicId) != true)
         {
-            string cause = $"topic {Options.Topic} was deleted or restored, or got more partitions";
-            Fail(new TopicException(TopicError.NoTopic, cause));
+            Fail(new TopicException(TopicError.NoTopic, $"topic {Options.Topic} {TopicReading.GoneText}"));
             return;
         }
         _topic = topic;
@@ -272,6 +278,8 @@ internal sealed class ConsumerMembership
         join.LeaseMs = (uint)leaseMs;
         if (_mayBeginAtEnd)
             join.Offset = ulong.MaxValue;
+        if (_topic.Boundaries.Count > 0)
+            join.Delivered.Add(_partitions.Values.Select(one => one.Uncommitted).OfType<ConsumerPosition>());
 
         long sentMs = Requests.NowMs;
         var renewal = new Renewal(sentMs, EndOfLease(sentMs, leaseMs), [.. _partitions.Keys]);
@@ -285,10 +293,11 @@ internal sealed class ConsumerMembership
 
     private void OnJoined(Renewal renewal, TopicReply? reply, ChorusClientException? error)
     {
-        if (reply is { Failure: Failure.NoTopic } && Options.TopicId == 0)
+        if (reply is { Failure: Failure.NoTopic })
         {
             EndRequest(error: null);
-            ForgetTopic();
+            _hasTopicChanged = true;
+            _describeAtMs = long.MinValue;
             return;
         }
         if (reply is { Failure: not Failure.None })
@@ -345,6 +354,8 @@ internal sealed class ConsumerMembership
         if (lost.Length == before.Length)
             _handover = assigned.Length > 0 ? new Handover(Name, Options.FinishTime) : null;
         _assigned = assigned;
+        foreach (ConsumerPosition position in assigned)
+            _partitions.GetValueOrDefault(position.Partition)?.Scope = ReadScope.Of(_topic!.Id, position);
     }
 
     private void BeginPartitions(Renewal renewal)

@@ -8,7 +8,7 @@ internal sealed record MemberOptions(string Topic, string Consumer, TimeSpan Lea
 {
     /// <summary>
     /// The id of the topic, which must then stay the same. 0: the member waits for the topic, and joins again when it
-    /// is replaced or gets more partitions.
+    /// is replaced.
     /// </summary>
     public ulong TopicId { get; init; }
 

@@ -2,6 +2,15 @@ using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Client;
 
+/// <summary>What may be read of a partition.</summary>
+/// <param name="TopicId">The id under which the limit holds. A topic gets a new one with each boundary.</param>
+/// <param name="Until">The first offset behind the next boundary.</param>
+internal sealed record ReadScope(ulong TopicId, ulong Until)
+{
+    public static ReadScope Of(ulong topicId, ConsumerPosition assigned) =>
+        new(topicId, assigned.HasUntil ? assigned.Until : ulong.MaxValue);
+}
+
 /// <summary>
 /// A partition from when a member gains it until its last commit. It orders the commits, and keeps them from passing a
 /// message that is not handled. Thread-safe, by the lock of its member.
@@ -17,7 +26,9 @@ internal sealed class OwnedPartition
     private readonly ulong _topicId;
     private readonly Queue<PendingCommit> _waiting = [];
     private volatile bool _isLost;
+    private volatile ReadScope _scope;
     private bool _isSending;
+    private ulong _deliveredUntil;
 
     // The offsets after the messages in hand, and after those that need no commit of their own.
     private ulong _inHandUntil;
@@ -35,6 +46,7 @@ internal sealed class OwnedPartition
         FirstOffset = position.Offset;
         Assignment = position;
         _topicId = topicId;
+        _scope = ReadScope.Of(topicId, position);
     }
 
     /// <summary>Its number.</summary>
@@ -45,6 +57,18 @@ internal sealed class OwnedPartition
 
     /// <summary>All that the cluster had stored for it when the member gained it.</summary>
     public ConsumerPosition Assignment { get; }
+
+    /// <summary>What its reader may fetch. Each renewal sets it.</summary>
+    public ReadScope Scope
+    {
+        get => _scope;
+        internal set => _scope = value;
+    }
+
+    /// <summary>See <see cref="TopicStep.Delivered"/>; null if all is committed. Needs the member's lock.</summary>
+    internal ConsumerPosition? Uncommitted => IsLost || _deliveredUntil <= _sender.StoredOffset
+        ? null
+        : new() { Partition = Number, Generation = Assignment.Generation, Delivered = _deliveredUntil };
 
     /// <summary>Whether no further message is to be delivered.</summary>
     public bool IsLost => _isLost;
@@ -84,6 +108,14 @@ internal sealed class OwnedPartition
             if (IsLost)
                 _member.Handle(CloseIfIdle);
         }
+    }
+
+    /// <summary>An application that commits when it likes has had the messages before an offset, and wants more.
+    /// </summary>
+    public void NoteDelivered(ulong until)
+    {
+        using (_member.Enter())
+            _deliveredUntil = until;
     }
 
     /// <summary>Stores an offset, together with effects.</summary>

@@ -113,6 +113,8 @@ internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Off
     public string Explanation =>
         AwaitsLogger ? $"offset {Offset} of partition {Partition} is trimmed, and {Obstacle}" : Obstacle;
 
+    private ulong Until { get; init; } = ulong.MaxValue;
+
     /// <summary>Interprets the page of one server.</summary>
     public static ReadResult Of(TopicFetch fetch, FetchedPage page)
     {
@@ -181,6 +183,10 @@ internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Off
     /// </summary>
     public ulong Extend(ulong end) => Math.Max(end, Page.Head.Horizon);
 
+    /// <summary>The same without the messages from an offset on, which must lie after <see cref="Offset"/>.</summary>
+    public ReadResult Before(ulong until) =>
+        Outcome == ReadOutcome.Messages && Next > until ? this with { Next = until, Until = until } : this;
+
     /// <summary>The messages from <see cref="Offset"/> on.</summary>
     public IEnumerable<StoredMessage> Messages()
     {
@@ -188,6 +194,8 @@ internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Off
         {
             foreach ((ulong offset, ReadOnlyMemory<byte> bytes) in batch.From(Offset))
             {
+                if (offset >= Until)
+                    yield break;
                 yield return new StoredMessage(Page.Head.TopicId, (int)Partition, (long)offset, batch.TimeMicros, bytes)
                 {
                     IsCompacted = Page.Head.Compacted,

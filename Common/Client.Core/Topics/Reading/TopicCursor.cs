@@ -56,6 +56,17 @@ internal sealed class TopicCursor(ulong topicId, int? only, ulong[] offsets)
     /// <summary>The partition of one of <see cref="Offsets"/>.</summary>
     public int PartitionAt(int index) => only ?? index;
 
+    /// <summary>The first boundary that it has not reached. A cursor of one partition waits at none.</summary>
+    public TopicBoundary? NextOf(IReadOnlyList<TopicBoundary> boundaries) =>
+        only is null ? boundaries.NextFor(offsets) : null;
+
+    /// <summary>The same place in a topic that has got more partitions.</summary>
+    public TopicCursor In(TopicInfo grown)
+    {
+        ulong[] added = new ulong[only is null ? grown.Partitions.Count - offsets.Length : 0];
+        return new TopicCursor(grown.Id, only, [.. offsets, .. added]) { Origin = Origin };
+    }
+
     /// <summary>A cursor for the same partitions, with other offsets.</summary>
     public TopicCursor At(IEnumerable<ulong> others) => new(topicId, only, [.. others]) { Origin = Origin };
 

@@ -97,7 +97,7 @@ internal sealed class PartitionWorkers(ConsumerContext context, IDelivery delive
         {
             if (_workers.ContainsKey(partition) || context.Stopping.IsCancellationRequested)
                 continue;
-            PartitionReader reader = _reading.ReaderOf(status.Topic!, (int)partition.Number, partition.FirstOffset);
+            PartitionReader reader = _reading.ReaderOf(status.Topic!, partition);
             _workers[partition] = new PartitionWorker(context, reader, partition, delivery);
         }
     }

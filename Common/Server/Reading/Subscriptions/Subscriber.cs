@@ -10,7 +10,13 @@ namespace Chorus.Common.Reading;
 /// <param name="HeldBytes">The memory of the pages in which the messages lie.</param>
 /// <param name="IsGap">Whether the messages before <paramref name="Next"/> are no longer kept.</param>
 internal sealed record MatchedPage(
-    int Index, List<StoredMessage> Messages, ulong Next, int HeldBytes = 0, bool IsGap = false);
+    int Index, List<StoredMessage> Messages, ulong Next, int HeldBytes = 0, bool IsGap = false)
+{
+    /// <summary>The same without the messages from an offset on.</summary>
+    public MatchedPage Before(ulong until) => IsGap || Next <= until
+        ? this
+        : this with { Messages = Messages.FindAll(message => (ulong)message.Offset < until), Next = until };
+}
 
 /// <summary>
 /// Reads the messages that match a filter. It scans the topic while it is behind the window of its dispatcher, then
@@ -53,10 +59,12 @@ internal sealed class Subscriber(
             while (true)
             {
                 cancellation.ThrowIfCancellationRequested();
-                if (dispatcher.FindUnread(Cursor, _nextIndex) is { } index)
+                TopicBoundary? boundary = Cursor.NextOf(dispatcher.Boundaries);
+                if (FindUnread(boundary) is { } index)
                 {
                     _nextIndex = index + 1;
                     MatchedPage page = await StepAsync(index, pageBytes, cancellation).ConfigureAwait(false);
+                    page = page.Before(boundary.EndOf(index));
                     HasBegun |= !page.IsGap;
                     if (page.IsGap || page.Messages.Count > 0)
                         return page;
@@ -100,6 +108,17 @@ internal sealed class Subscriber(
         _alarm?.Dispose();
         _registration.Dispose();
         dispatcher.Remove(seat);
+    }
+
+    // Keys move at a boundary, so a partition that has reached it waits for the others.
+    private int? FindUnread(TopicBoundary? boundary)
+    {
+        if (boundary is null)
+            return dispatcher.FindUnread(Cursor, _nextIndex);
+        int index = _nextIndex % Cursor.Offsets.Length;
+        while (Cursor.Offsets[index] >= boundary.EndOf(index))
+            index = (index + 1) % Cursor.Offsets.Length;
+        return index;
     }
 
     // An earlier alarm stays, because waking once in vain costs less than a timer for each message.

@@ -41,6 +41,7 @@ internal sealed class TopicDispatcher
         SharedReads reads, string name, TopicInfo topic, SubscriberSeat first, DispatchOptions options)
     {
         Topic = name;
+        Boundaries = topic.Boundaries;
         _options = options;
         var end = new TopicCursor(topic.Id, null, [.. topic.Partitions.Select(range => range.End)]);
         _reader = new CursorReader(reads, name, topic, end);
@@ -51,6 +52,8 @@ internal sealed class TopicDispatcher
     }
 
     public string Topic { get; }
+
+    public IReadOnlyList<TopicBoundary> Boundaries { get; }
 
     /// <summary>For pages that must be fetched. Each topic has its own turns, because its source may hang.</summary>
     public ScanTurns FetchTurns { get; }

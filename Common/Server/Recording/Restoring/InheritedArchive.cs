@@ -231,8 +231,7 @@ internal sealed class InheritedArchive : IMessageSink
             // A topic that the restore has brought back must be archived again.
             Erased = { _old.Erased.Where(_offsets.IsDeleted) },
         };
-        index.Topics.Add(_state.StoredTopics.Select(
-            one => new TopicInfo { Name = one.Name, Id = one.Id, Files = one.Files, Settings = one.Settings }));
+        index.Topics.Add(_state.StoredTopics.Select(one => one.ToRecord().Topic));
         IEnumerable<ulong> deleted = _partitions.Values.Where(one => one.IsDeleted).Select(one => one.Files).Distinct();
         index.Topics.Add(deleted.Select(_old.TopicOf).OfType<TopicInfo>());
         foreach (ArchivedPartition partition in _partitions.Values)

@@ -648,6 +648,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         if (_topics.GetValueOrDefault(topic.Files)?.Settings.Partitions > topic.Settings.Partitions)
             return;
         var bare = new TopicInfo { Name = topic.Name, Id = topic.Id, Files = topic.Files, Settings = topic.Settings };
+        bare.Boundaries.Add(topic.Boundaries);
         if (bare.Equals(_topics.GetValueOrDefault(topic.Files)))
             return;
         RemoveName(topic.Files);

@@ -96,6 +96,7 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
     private static void ObserveFifo(JobQueue queue, Consumer consumer, Stall[] stalls, long now)
     {
         ulong allFinished = consumer.FinishedCount;
+        TopicBoundary? boundary = consumer.NextBoundary;
         foreach (ConsumerPosition position in consumer.Info.Positions)
         {
             ulong finished = position.Untaken - position.OpenJobs;
@@ -103,10 +104,15 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
             Job? head = queue.Find(position.Partition, position.Offset);
             bool isUnderWay = head is { Info.State: not JobState.Ready };
             bool hasWork = unfinished > (isUnderWay ? 1u : 0) || IsHeld(consumer, position);
+            hasWork &= !AwaitsBoundary(position, boundary);
             stalls[position.Partition].Note(
                 head is null ? allFinished : finished, hasWork && !queue.IsPaused, now, head?.Info.Offset);
         }
     }
+
+    // Such a partition is not stalled: the one that keeps the consumer from passing the boundary is.
+    private static bool AwaitsBoundary(ConsumerPosition position, TopicBoundary? boundary) =>
+        Math.Max(position.Offset, position.Delivered) >= boundary.EndOf((int)position.Partition);
 
     // Whether the oldest message is to blame if a partition stalls, and not the lack of a process. The cluster does not
     // hear of the failures of an ordered consumer, so there it is enough that a member owns the partition.
@@ -117,6 +123,10 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         return queue.IsFifo && queue.Find(position.Partition, position.Offset) is { } head
             && FifoOrder.HoldsUp(head.Info);
     }
+
+    // Kafka's consumers do not wait at a boundary.
+    private static TopicBoundary? BoundaryOfMembers(Consumer consumer) =>
+        consumer.Info.Members.Count > 0 ? consumer.NextBoundary : null;
 
     private static long NewestMicrosOf(Topic topic) =>
         topic.Partitions.Max(one => one.Extents.LastOrDefault()?.LastMicros) ?? 0;
@@ -138,10 +148,12 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         {
             // One message can hold up its partition while the others go on.
             Stall[] stalls = seen.UseStalls(consumer.Topic.Partitions.Length);
+            TopicBoundary? boundary = BoundaryOfMembers(consumer);
             foreach (Partition partition in consumer.Topic.Partitions)
             {
+                ConsumerPosition position = consumer.Info.Positions[partition.Number];
                 bool hasWork = !isPaused && consumer.LagOf(partition, state.IsArchived) > 0;
-                stalls[partition.Number].Note(consumer.Info.Positions[partition.Number].Offset, hasWork, now);
+                stalls[partition.Number].Note(position.Offset, hasWork && !AwaitsBoundary(position, boundary), now);
             }
         }
         seen.AtMicros = now;
@@ -229,6 +241,7 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
             progress.Holder = new JobPlace { Partition = position.Partition, Offset = position.Offset };
             progress.HeldSeconds = seconds;
         }
+        progress.HoldsBoundary = progress.Holder is not null && consumer.NextBoundary is not null;
     }
 
     private sealed class Observation

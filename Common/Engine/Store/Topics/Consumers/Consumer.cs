@@ -62,6 +62,32 @@ internal sealed class Consumer(Topic topic, ConsumerInfo info) : TopicEntry
         }
     }
 
+    /// <summary>The first boundary before which it has not finished all messages; null if there is none.</summary>
+    public TopicBoundary? NextBoundary => topic.Boundaries.NextFor(info.Positions);
+
+    /// <summary>Takes what a JOIN says about the messages that its member has handled, and not committed yet.</summary>
+    /// <remarks>A loop that commits every hundredth message would otherwise wait at a boundary for ever.</remarks>
+    public void NoteDelivered(TopicStep join)
+    {
+        foreach (ConsumerPosition position in info.Positions.Where(one => one.Owner == join.Member))
+            position.Delivered = 0;
+        foreach (ConsumerPosition claim in join.Delivered.Where(one => one.Partition < info.Positions.Count))
+        {
+            ConsumerPosition position = info.Positions[(int)claim.Partition];
+            if (position.Owner == join.Member && position.Generation == claim.Generation)
+                position.Delivered = claim.Delivered;
+        }
+    }
+
+    /// <summary>The partitions of a member, and how far it may go in them.</summary>
+    public IEnumerable<ConsumerPosition> AssignmentOf(string member)
+    {
+        IEnumerable<ConsumerPosition> owned = info.Positions.Where(position => position.Owner == member);
+        return NextBoundary is { } boundary
+            ? owned.Select(one => new ConsumerPosition(one) { Until = boundary.EndOf((int)one.Partition) })
+            : owned;
+    }
+
     /// <summary>Begins anew at an offset of a partition.</summary>
     public void Reset(Partition partition, ulong offset)
     {
@@ -112,8 +138,11 @@ internal sealed class Consumer(Topic topic, ConsumerInfo info) : TopicEntry
         var takers = new Queue<string>(members.SelectMany(
             (member, rank) => Enumerable.Repeat(member, Math.Max(0, ShareOf(rank) - owned[member].Count()))));
         foreach (ConsumerPosition position in info.Positions.Where(position => !kept.Contains(position.Partition)))
+        {
             (position.Owner, position.Generation) =
                 takers.TryDequeue(out string? taker) ? (taker, generation) : ("", 0);
+            position.Delivered = 0;
+        }
     }
 
     /// <inheritdoc/>

@@ -6,26 +6,46 @@ namespace Chorus.Common.KeyValue;
 
 /// <summary>
 /// The rule of a FIFO queue: a partition offers only its oldest unfinished job, and only while none of its jobs is
-/// leased. The rule reads the replicated state and keeps none of its own.
+/// leased. Jobs on different sides of a boundary may have the same key, so they are ordered as if they shared a
+/// partition. The rule reads the replicated state and keeps none of its own. It is valid until a job is finished.
 /// </summary>
-internal readonly struct FifoOrder(JobQueue queue, RepeatedField<ConsumerPosition> positions)
+internal readonly struct FifoOrder
 {
+    private readonly JobQueue _queue;
+    private readonly RepeatedField<ConsumerPosition> _positions;
+
+    // A job behind the boundary is running. That happens after a REOPEN, or if it was taken before the queue kept order.
+    private readonly bool _awaitsLaterJobs;
+
+    public FifoOrder(JobQueue queue, RepeatedField<ConsumerPosition> positions)
+    {
+        _queue = queue;
+        _positions = positions;
+        Boundary = queue.Topic.Boundaries.NextFor(positions);
+        _awaitsLaterJobs = Boundary is not null && RunsJobBehind(queue, Boundary);
+    }
+
+    /// <summary>The first boundary before which a job is not finished; null if there is none.</summary>
+    public TopicBoundary? Boundary { get; }
+
     /// <summary>Whether a partition has a job to hand out now.</summary>
     /// <param name="position">The partition.</param>
     /// <param name="retry">That job if it is open; null if it is the first untaken message.</param>
     public bool HasNext(ConsumerPosition position, out Job? retry)
     {
         retry = null;
-        if (position.OpenJobs == 0)
-            return position.Untaken < queue.Topic.Partitions[position.Partition].End;
-        // In a busy queue all open jobs are running, and a take need not look them up.
-        if (!queue.HasReadyJobs)
+        if (_awaitsLaterJobs || position.Offset >= Boundary.EndOf((int)position.Partition))
             return false;
-        retry = queue.Find(position.Partition, position.Offset);
+        if (position.OpenJobs == 0)
+            return position.Untaken < _queue.Topic.Partitions[position.Partition].End;
+        // In a busy queue all open jobs are running, and a take need not look them up.
+        if (!_queue.HasReadyJobs)
+            return false;
+        retry = _queue.Find(position.Partition, position.Offset);
         if (retry is not { Info.State: JobState.Ready })
             return false;
         // A newer job may be running after a REOPEN, or if it was taken before the queue kept order.
-        return !queue.Leases.IsRunning(position.Partition);
+        return !_queue.Leases.IsRunning(position.Partition);
     }
 
     /// <summary>How many jobs takes would get now.</summary>
@@ -35,9 +55,9 @@ internal readonly struct FifoOrder(JobQueue queue, RepeatedField<ConsumerPositio
     {
         int newJobs = 0;
         int retries = 0;
-        for (int i = 0; i < positions.Count; i++)
+        for (int i = 0; i < _positions.Count; i++)
         {
-            if (!HasNext(positions[i], out Job? retry))
+            if (!HasNext(_positions[i], out Job? retry))
                 continue;
             if (retry is null)
                 newJobs++;
@@ -51,11 +71,14 @@ internal readonly struct FifoOrder(JobQueue queue, RepeatedField<ConsumerPositio
     public FifoCounts Describe()
     {
         List<HoldingJob> holders = [];
-        foreach (ConsumerPosition position in positions)
+        foreach (ConsumerPosition position in _positions)
         {
-            if (queue.Find(position.Partition, position.Offset) is not { } job || !HoldsUp(job.Info))
+            if (_queue.Find(position.Partition, position.Offset) is not { } job || !HoldsUp(job.Info))
                 continue;
-            ulong untaken = queue.Topic.Partitions[position.Partition].End - position.Untaken;
+            // It waits for the boundary itself.
+            if (position.Offset >= Boundary.EndOf((int)position.Partition))
+                continue;
+            ulong untaken = _queue.Topic.Partitions[position.Partition].End - position.Untaken;
             holders.Add(new HoldingJob
             {
                 Partition = position.Partition,
@@ -81,4 +104,7 @@ internal readonly struct FifoOrder(JobQueue queue, RepeatedField<ConsumerPositio
         JobState.Leased => job.Attempts > 1,
         _ => job.Attempts > 0,
     };
+
+    private static bool RunsJobBehind(JobQueue queue, TopicBoundary boundary) =>
+        queue.RunningJobs.Any(job => job.Info.Offset >= boundary.EndOf((int)job.Info.Partition));
 }

@@ -43,6 +43,9 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     /// <summary>Those whose last download has failed, in no order. They use no attempts, so they never die.</summary>
     public IReadOnlyCollection<Job> Undelivered => _undelivered;
 
+    /// <summary>The jobs that workers hold.</summary>
+    public IReadOnlyCollection<Job> RunningJobs => _leased;
+
     /// <summary>Whether a worker holds a job.</summary>
     public bool HasLeases => _leased.Count > 0;
 
@@ -345,10 +348,11 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     {
         bool takesSuspect = step.TakesSuspect;
         int first = (int)consumer.Info.Shared.NextPartition;
+        FifoOrder order = Fifo;
         for (int i = 0; i < Positions.Count && !result.HasMore; i++)
         {
             ConsumerPosition position = Positions[(first + i) % Positions.Count];
-            if (!Fifo.HasNext(position, out Job? retry) || (retry is null && !HasRoom))
+            if (!order.HasNext(position, out Job? retry) || (retry is null && !HasRoom))
                 continue;
             bool isSuspect = retry is { IsSuspect: true };
             if (result.Jobs.Count == step.Count)
@@ -360,7 +364,9 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
                 continue;
             takesSuspect &= !isSuspect;
             if (position.OpenJobs > 1)
-                VoidReceipts(position);
+                VoidReceipts(Leases.LapsedOf(position.Partition));
+            if (order.Boundary is not null && result.Jobs.Count == 0)
+                VoidReceipts(Leases.LapsedBehind(order.Boundary));
             consumer.Info.Shared.NextPartition = (position.Partition + 1) % (uint)Positions.Count;
             result.Jobs.Add(HandOut(retry ?? Open(position), isRetry: retry is not null, index, dueMicros));
             TakenCount++;
@@ -369,9 +375,9 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
 
     // A job keeps its receipt when its lease lapses. If an older job is handed out next, as after a REOPEN, the worker
     // of the newer one could otherwise extend its lease or commit its effects while the older one runs.
-    private void VoidReceipts(ConsumerPosition position)
+    private void VoidReceipts(Job[] lapsed)
     {
-        foreach (Job job in Leases.LapsedOf(position.Partition))
+        foreach (Job job in lapsed)
         {
             job.Info.Receipt = 0;
             Move(job, job.Info.State, job.Info.DueMicros);

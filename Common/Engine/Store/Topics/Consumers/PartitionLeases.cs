@@ -1,3 +1,4 @@
+using Chorus.Common.Protocol;
 using JobState = Chorus.Common.Protocol.TopicRecord.Types.Job.Types.State;
 
 namespace Chorus.Common.KeyValue;
@@ -16,6 +17,10 @@ internal sealed class PartitionLeases
 
     /// <summary>The jobs of a partition that are not leased, but have a valid receipt; in no fixed order.</summary>
     public Job[] LapsedOf(uint partition) => _lapsed.TryGetValue(partition, out HashSet<Job>? jobs) ? [.. jobs] : [];
+
+    /// <summary>The same for the jobs behind a boundary.</summary>
+    public Job[] LapsedBehind(TopicBoundary boundary) =>
+        [.. _lapsed.SelectMany(jobs => jobs.Value.Where(job => job.Info.Offset >= boundary.EndOf((int)jobs.Key)))];
 
     /// <summary>A job has got its present state.</summary>
     public void Add(Job job)

@@ -39,9 +39,9 @@ internal static class ProducerGrowth
             if (state.Find(step.Topic) is not { } topic)
                 return false;
             // The index chooses only for a publish without a producer.
-            uint partition = TopicConditions.PartitionOf(state, step, topic, LogIndex.Zero);
+            uint partition = TopicConditions.PartitionOf(step, topic, LogIndex.Zero);
             return partition < topic.Partitions.Length
-                && state.Producers.Find(topic.Partitions[partition], step.Producer) is not null;
+                && state.Producers.Find(topic.Partitions[partition], step) is not null;
         }
     }
 }

@@ -20,11 +20,11 @@ internal sealed class Producers(TopicState topics, TopicDigest digest)
     // The leader waits this much longer before it writes a step to drop entries, so that one step drops many.
     private const long ExpirySlackMicros = 10_000_000;
 
-    private const int BatchesMax = 5;
     private const long BriefMicros = 600_000_000;
     private const long LastingMicros = 7 * 86_400_000_000;
 
-    private readonly Dictionary<(ulong, uint, string), LinkedListNode<Entry>> _byName = [];
+    private readonly Dictionary<Key, LinkedListNode<Entry>> _byName = [];
+    private readonly Dictionary<ulong, int> _countsBeforeBoundary = [];
     private readonly LinkedList<Entry> _brief = new();
     private readonly LinkedList<Entry> _lasting = new();
 
@@ -45,49 +45,56 @@ internal sealed class Producers(TopicState topics, TopicDigest digest)
     public bool NeedsExpiry(long timeMicros) =>
         HoldsQuota(_brief, timeMicros - BriefMicros) || HoldsQuota(_lasting, timeMicros - LastingMicros);
 
-    /// <summary>What is known of a producer; null if nothing.</summary>
+    /// <summary>What is known of a producer since the last boundary; null if nothing.</summary>
     public TopicRecord.Types.Producer? Find(Partition partition, string name) =>
-        _byName.GetValueOrDefault((partition.Topic.Files, (uint)partition.Number, name))?.Value.State;
+        Find(new Key(partition.Topic.Files, Boundary: 0, (uint)partition.Number, name));
 
-    /// <summary>The partition that has stored a single publish, in a topic that has since got more; else null.
-    /// </summary>
-    public uint? PartitionBeforeGrowth(Topic topic, TopicStep step)
+    /// <summary>What decides whether a publish to a partition is a repeat; null if its producer is not known.</summary>
+    /// <remarks>
+    /// If the step leaves the partition to the cluster, it can be told where the step went before each boundary. A
+    /// client that chooses partitions asks for <see cref="BeforeBoundaries"/> instead.
+    /// </remarks>
+    public TopicRecord.Types.Producer? Find(Partition partition, TopicStep step)
     {
-        // A restore hides the growth, so every topic whose id has changed is searched.
-        if (topic.Id == topic.Files || !IsSingle(step))
+        if (step.Producer.Length == 0)
             return null;
-        foreach (Partition partition in topic.Partitions)
+        Topic topic = partition.Topic;
+        TopicRecord.Types.Producer? furthest = Find(partition, step.Producer);
+        if (step.HasPartition || !HasAnyBeforeBoundary(topic))
+            return furthest;
+        for (int i = 0; i < topic.Boundaries.Count; i++)
         {
-            if (Find(partition, step.Producer) is { IsSingle: true })
-                return (uint)partition.Number;
+            uint chosen = TopicConditions.ChoosePartition(step, topic, topic.Boundaries[i].Ends.Count)!.Value;
+            if (Find(new Key(topic.Files, (uint)i + 1, chosen, step.Producer)) is { } former
+                && former.Sequences[^1] > (furthest?.Sequences[^1] ?? 0))
+                furthest = former;
         }
-        return null;
+        return furthest;
     }
 
-    /// <summary>The offset that the first message of a repeated batch got; null if that is not known.</summary>
-    /// <remarks>If it was published in several batches, messages of other producers may lie between them.</remarks>
-    public static ulong? OffsetOfRepeat(TopicRecord.Types.Producer known, TopicStep step, int count)
-    {
-        int at = known.Sequences.IndexOf(step.Sequences[^1]);
-        if (at < 0 || known.Ends[at] < (ulong)count)
-            return null;
-        bool wasOneBatch = step.Sequences.Count == 1
-            || (at > 0 ? known.Sequences[at - 1] < step.Sequences[0] : known.Sequences.Count < BatchesMax);
-        return wasOneBatch ? known.Ends[at] - (ulong)count : null;
-    }
+    /// <summary>Whether any producer is remembered from before a boundary of a topic.</summary>
+    public bool HasAnyBeforeBoundary(Topic topic) =>
+        topic.Boundaries.Count > 0 && _countsBeforeBoundary.ContainsKey(topic.Files);
+
+    /// <summary>Copies of the entries that a producer has before the boundaries of a topic.</summary>
+    public IEnumerable<TopicRecord.Types.Producer> BeforeBoundaries(Topic topic, string name) =>
+        from boundary in topic.Boundaries.Index()
+        from partition in Enumerable.Range(0, boundary.Item.Ends.Count)
+        let former = Find(new Key(topic.Files, (uint)boundary.Index + 1, (uint)partition, name))
+        where former is not null
+        select former.Clone();
 
     /// <summary>Remembers the batch that was just appended to a partition.</summary>
     public void Note(Partition partition, TopicStep step, long timeMicros)
     {
         (ulong files, uint number) = (partition.Topic.Files, (uint)partition.Number);
-        if (_byName.TryGetValue((files, number, step.Producer), out LinkedListNode<Entry>? node))
+        if (_byName.TryGetValue(new Key(files, Boundary: 0, number, step.Producer), out LinkedListNode<Entry>? node))
             node.List!.Remove(node);
         else
-            node = Register(new() { Files = files, Partition = number, Name = step.Producer });
+            node = Add(new() { Files = files, Partition = number, Name = step.Producer });
         TopicRecord.Types.Producer state = node.Value.State;
         (state.Lasting, state.TimeMicros) = (step.Lasting, timeMicros);
-        state.IsSingle = topics.Rules.SinglePublishesOutliveGrowth && IsSingle(step);
-        if (state.Sequences.Count == BatchesMax)
+        if (state.Sequences.Count == ProducerBatches.CountMax)
         {
             state.Sequences.RemoveAt(0);
             state.Ends.RemoveAt(0);
@@ -116,36 +123,63 @@ internal sealed class Producers(TopicState topics, TopicDigest digest)
         return ageMicros < (isLasting ? LastingMicros : BriefMicros) ? ageMicros : null;
     }
 
-    /// <summary>Drops the entries of a topic that gets more partitions, except those of single publishes.</summary>
+    /// <summary>Drops the entries of a topic.</summary>
     public void Forget(Topic topic)
     {
-        foreach (var node in _byName.Values.Where(one => one.Value.State.Files == topic.Files).ToArray())
+        foreach (LinkedListNode<Entry> node in CurrentOf(topic))
+            Drop(node);
+    }
+
+    /// <summary>A topic has got a boundary. Its entries stay for their time, and producers begin new ones.</summary>
+    public void PutBeforeBoundary(Topic topic)
+    {
+        foreach (LinkedListNode<Entry> node in CurrentOf(topic))
         {
-            if (!node.Value.State.IsSingle)
-                Drop(node);
+            Unregister(node);
+            node.Value.State.Boundary = (uint)topic.Boundaries.Count;
+            Register(node);
+            node.Value.ForgetRecord();
+            digest.Change(node.Value);
         }
     }
 
     /// <summary>Takes an entry of a snapshot.</summary>
-    public void Load(TopicRecord.Types.Producer state) => Enqueue(Register(state));
+    public void Load(TopicRecord.Types.Producer state) => Enqueue(Add(state));
 
     /// <summary>Forgets all.</summary>
     public void Clear()
     {
         _byName.Clear();
+        _countsBeforeBoundary.Clear();
         _brief.Clear();
         _lasting.Clear();
     }
 
-    // A publish with an idempotency key has this form. Its sender has not divided it by the number of partitions, so a
-    // repeat is the same step however many there are by then.
-    private static bool IsSingle(TopicStep step) => step is { HasPartition: false, Lasting: false, Sequences: [1] };
-
     private static bool HoldsQuota(LinkedList<Entry> list, long beforeMicros) =>
         list.Count > FreeCount && list.First!.Value.State.TimeMicros < beforeMicros - ExpirySlackMicros;
 
-    private LinkedListNode<Entry> Register(TopicRecord.Types.Producer state) =>
-        _byName[(state.Files, state.Partition, state.Name)] = new(new Entry(state));
+    private TopicRecord.Types.Producer? Find(Key key) => _byName.GetValueOrDefault(key)?.Value.State;
+
+    private LinkedListNode<Entry>[] CurrentOf(Topic topic) =>
+        [.. _byName.Where(one => one.Key.Files == topic.Files && one.Key.Boundary == 0).Select(one => one.Value)];
+
+    private LinkedListNode<Entry> Add(TopicRecord.Types.Producer state) => Register(new(new Entry(state)));
+
+    private LinkedListNode<Entry> Register(LinkedListNode<Entry> node)
+    {
+        Key key = node.Value.Key;
+        if (key.Boundary > 0)
+            _countsBeforeBoundary[key.Files] = _countsBeforeBoundary.GetValueOrDefault(key.Files) + 1;
+        return _byName[key] = node;
+    }
+
+    private void Unregister(LinkedListNode<Entry> node)
+    {
+        Key key = node.Value.Key;
+        _byName.Remove(key);
+        if (key.Boundary > 0 && --_countsBeforeBoundary[key.Files] == 0)
+            _countsBeforeBoundary.Remove(key.Files);
+    }
 
     private void Enqueue(LinkedListNode<Entry> node)
     {
@@ -163,9 +197,11 @@ internal sealed class Producers(TopicState topics, TopicDigest digest)
     private void Drop(LinkedListNode<Entry> node)
     {
         node.List!.Remove(node);
-        _byName.Remove((node.Value.State.Files, node.Value.State.Partition, node.Value.State.Name));
+        Unregister(node);
         digest.Remove(node.Value);
     }
+
+    private readonly record struct Key(ulong Files, uint Boundary, uint Partition, string Name);
 
     private sealed class Entry(TopicRecord.Types.Producer state) : TopicEntry
     {
@@ -173,6 +209,8 @@ internal sealed class Producers(TopicState topics, TopicDigest digest)
         private byte[]? _record;
 
         public TopicRecord.Types.Producer State => state;
+
+        public Key Key => new(state.Files, state.Boundary, state.Partition, state.Name);
 
         public override TopicRecord ToRecord() => new() { Producer = state };
 

@@ -109,6 +109,6 @@ internal readonly struct ReplayRules(byte version)
     /// <summary>No number of newer producers displaces one. The leader limits them by the memory quota.</summary>
     public bool KeepsAllProducers { get; init; } = version >= CommandVersions.SafeDefaults;
 
-    /// <summary>A publish with an idempotency key is recognized also after its topic has got more partitions.</summary>
-    public bool SinglePublishesOutliveGrowth { get; init; } = version >= CommandVersions.SafeDefaults;
+    /// <summary>A topic that gets more partitions records a boundary, and keeps what it knows of producers.</summary>
+    public bool GrowthRecordsBoundary { get; init; } = version >= CommandVersions.SafeDefaults;
 }

@@ -15,6 +15,7 @@ internal sealed class Topic : TopicEntry
     {
         _restoredMicros = restoredMicros;
         (Name, Id, Files, Settings) = (info.Name, info.Id, info.Files, info.Settings);
+        Boundaries = [.. info.Boundaries];
         Slot = ShardSlots.Of(Encoding.ASCII.GetBytes(Name));
         Partitions = [.. Enumerable.Range(0, (int)Settings.Partitions).Select(number => new Partition(this, number))];
     }
@@ -27,6 +28,9 @@ internal sealed class Topic : TopicEntry
 
     /// <summary>What cursors refer to; a restore changes it, and so do more partitions.</summary>
     public ulong Id { get; private set; }
+
+    /// <summary>Where it has got more partitions, the oldest first. Replaced, never changed.</summary>
+    public IReadOnlyList<TopicBoundary> Boundaries { get; private set; }
 
     /// <summary>Whether its id has last changed for more partitions.</summary>
     public bool HasGrown => _restoredMicros is not null;
@@ -96,7 +100,15 @@ internal sealed class Topic : TopicEntry
     }
 
     /// <summary>Takes the id of a restore.</summary>
-    public void Renumber(ulong id) => (Id, _restoredMicros) = (id, null);
+    public void Renumber(ulong id)
+    {
+        (Id, _restoredMicros) = (id, null);
+        Boundaries = [.. Boundaries.Select(boundary => new TopicBoundary(boundary) { FormerId = 0 })];
+    }
+
+    /// <summary>Records its id and its ends, before it gets more partitions.</summary>
+    public void AddBoundary() => Boundaries =
+        [.. Boundaries, new TopicBoundary { FormerId = Id, Ends = { Partitions.Select(partition => partition.End) } }];
 
     /// <summary>Takes a new id and more partitions.</summary>
     public void Grow(ulong id, uint partitions)
@@ -123,6 +135,7 @@ internal sealed class Topic : TopicEntry
     public override TopicRecord ToRecord()
     {
         var record = new TopicRecord { Topic = new() { Name = Name, Id = Id, Files = Files, Settings = Settings } };
+        record.Topic.Boundaries.Add(Boundaries);
         if (_restoredMicros is { } restored)
             record.RestoredMicros = restored;
         return record;

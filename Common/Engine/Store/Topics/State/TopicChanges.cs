@@ -34,7 +34,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
         switch (step.Kind)
         {
             case var kind when kind.IsPublish():
-                result.Partition = TopicConditions.PartitionOf(state, step, topic, index);
+                result.Partition = TopicConditions.PartitionOf(step, topic, index);
                 Publish(topic.Partitions[result.Partition], step, messages, result);
                 break;
             case var kind when kind.IsStage():
@@ -165,13 +165,14 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
     {
         ReadOnlySpan<byte> messages = all.Of(step);
         BatchSummary batch = batches.Dequeue();
-        if (step.Producer.Length > 0 && state.Producers.Find(partition, step.Producer) is { } known)
+        if (state.Producers.Find(partition, step) is { } known)
         {
             ulong last = known.Sequences[^1];
             if (step.Sequences[^1] <= last)
             {
                 result.Skipped = (uint)batch.Count;
-                if (Producers.OffsetOfRepeat(known, step, batch.Count) is { } offset)
+                result.Partition = known.Partition;
+                if (known.OffsetOfRepeat(step.Sequences, batch.Count) is { } offset)
                     result.Offset = offset;
                 return;
             }
@@ -260,8 +261,10 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             if (Renew(consumer, step) | RemoveMembers(consumer, leaving: ""))
                 consumer.Rebalance(index.Value);
             result.Paused = consumer.Info.Paused;
+            if (topic.Boundaries.Count > 0)
+                consumer.NoteDelivered(step);
             if (!result.Paused)
-                result.Assigned.Add(consumer.Info.Positions.Where(one => one.Owner == step.Member));
+                result.Assigned.Add(consumer.AssignmentOf(step.Member));
         }
         else if (step.Kind == Kind.Leave && RemoveMembers(consumer, step.Member))
             consumer.Rebalance(index.Value);

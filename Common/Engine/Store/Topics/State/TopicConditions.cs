@@ -41,14 +41,14 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
     }
 
     /// <summary>The partition of a publish; it may not exist.</summary>
-    public static uint PartitionOf(TopicState state, TopicStep step, Topic topic, LogIndex index) =>
+    public static uint PartitionOf(TopicStep step, Topic topic, LogIndex index) =>
         step.HasPartition ? step.Partition
         : topic.Partitions.Length == 1 ? 0
-        : state.Producers.PartitionBeforeGrowth(topic, step)
-            ?? (uint?)PartitionChoice.Of(
-                topic.Partitions.Length, TryGetFirstKey(step, out var key), key, step.Producer,
-                partitioner: topic.Settings.Partitioner)
-            ?? AnyPartition(topic, index.Value);
+        : ChoosePartition(step, topic, topic.Partitions.Length) ?? AnyPartition(topic, index.Value);
+
+    /// <summary>The one among a number of partitions for its key or its producer; null if it has neither.</summary>
+    public static uint? ChoosePartition(TopicStep step, Topic topic, int partitions) => (uint?)PartitionChoice.Of(
+        partitions, TryGetFirstKey(step, out var key), key, step.Producer, partitioner: topic.Settings.Partitioner);
 
     /// <summary>A partition that varies with a number.</summary>
     public static uint AnyPartition(Topic topic, ulong number) =>
@@ -62,6 +62,11 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
         Partitioner = topic.Settings.Partitioner,
         Compact = topic.Settings.Compact,
     };
+
+    // A message that was in hand when its topic got more partitions is still the same. Other steps depend on their
+    // number, or come from a client that must learn of the new ones.
+    private static bool FitsId(Topic topic, TopicStep step) => step.TopicId == 0 || step.TopicId == topic.Id
+        || (step.Kind is Kind.Commit or Kind.Mark && topic.Boundaries.HasFormerId(step.TopicId));
 
     private static bool TryGetFirstKey(TopicStep step, out ReadOnlySpan<byte> key)
     {
@@ -96,6 +101,13 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
         bool compacts = step is { Kind: Kind.ConfigureCompaction, Settings.Compact: true };
         if (!topic.IsCompacted && !compacts)
             return null;
+        if (!topic.IsCompacted && topic.Boundaries is [.., { } last]
+            && topic.Partitions.Any(partition => partition.First < last.EndOf(partition.Number)))
+        {
+            return Fail(Failure.Compacted, $"topic {topic.Name} has messages from before it got more partitions, which "
+                + "no newer message or tombstone of their key would remove; trim those, or copy the messages to a "
+                + "new compacted topic");
+        }
         if (topic.Queues.Count > 0)
         {
             return Fail(Failure.Compacted, $"topic {topic.Name} has the shared consumer {topic.Queues[0].Name}, whose "
@@ -200,7 +212,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
             exists.Results.Add(ResultOf(topic));
             return exists;
         }
-        if (step.TopicId != 0 && step.TopicId != topic.Id)
+        if (!FitsId(topic, step))
         {
             return Fail(Failure.NoTopic, topic.HasGrown
                 ? $"topic {topic.Name} has got more partitions; open it again"
@@ -213,7 +225,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
         return step.Kind switch
         {
             _ when step.Kind.IsPublish() => CheckPartitioner(topic, step)
-                ?? CheckPublish(topic.Partitions[PartitionOf(state, step, topic, index)], step),
+                ?? CheckPublish(topic.Partitions[PartitionOf(step, topic, index)], step),
             _ when step.Kind.IsSetting() => CheckSettings(topic, step),
             Kind.Keep when !KeepSteps.Fits(topic.Partitions[step.Partition], step.Keep) =>
                 Fail(Failure.Outdated, "the step does not continue the compaction of its partition"),
@@ -260,7 +272,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
 
     private TopicReply? CheckPublish(Partition partition, TopicStep step)
     {
-        ulong last = step.Producer.Length == 0 ? 0 : state.Producers.Find(partition, step.Producer)?.Sequences[^1] ?? 0;
+        ulong last = state.Producers.Find(partition, step)?.Sequences[^1] ?? 0;
         if (step.Sequences.Count > 0 && step.Sequences[^1] <= last)
             return null;
         return CheckOrder(step, last, partition.End) ?? CheckKeys(partition.Topic, step)

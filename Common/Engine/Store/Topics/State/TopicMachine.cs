@@ -333,6 +333,9 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         info.CommandVersion = _state.EnabledVersion;
         if (topic.Consumers.TryGetValue(query.Consumer, out Consumer? named))
             info.Consumers.Add(named.Describe());
+        info.HasFormerPublishes = _state.Producers.HasAnyBeforeBoundary(topic);
+        if (info.HasFormerPublishes && query is { Producer.Length: > 0, Prefix: false })
+            info.FormerPublishes.Add(_state.Producers.BeforeBoundaries(topic, query.Producer));
         info.Timers = (ulong)_state.Timers.CountOf(topic);
         if (query is { Timers: { } timers, Prefix: false })
         {

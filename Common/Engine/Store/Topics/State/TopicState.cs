@@ -185,9 +185,17 @@ internal sealed class TopicState
     {
         int before = topic.Partitions.Length;
         Sink?.NoteTopicChange();
-        topic.Grow(NextId(timeMicros), partitions);
         // A repeat may now go to another partition, where a higher sequence would make it pass for a duplicate.
-        Producers.Forget(topic);
+        if (Rules.GrowthRecordsBoundary)
+        {
+            topic.AddBoundary();
+            Producers.PutBeforeBoundary(topic);
+        }
+        else
+        {
+            Producers.Forget(topic);
+        }
+        topic.Grow(NextId(timeMicros), partitions);
         Partition[] added = topic.Partitions[before..];
         PartitionCount += added.Length;
         PositionCount += added.Length * topic.Consumers.Count;

@@ -72,7 +72,7 @@ internal sealed class SizeAdmission(ReplicaContext replica, TopicState state, Si
             return null;
         if (state.Find(step.Topic) is not { } topic || !SizeLimit.AppliesTo(topic.Settings))
             return null;
-        uint number = step.Kind.IsAppend() ? step.Partition : TopicConditions.PartitionOf(state, step, topic, index);
+        uint number = step.Kind.IsAppend() ? step.Partition : TopicConditions.PartitionOf(step, topic, index);
         return number < topic.Partitions.Length ? SizeLimit.Of(topic.Partitions[number]) : null;
     }
 
