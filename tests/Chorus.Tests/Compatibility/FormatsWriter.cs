@@ -69,6 +69,7 @@ internal static class FormatsWriter
         SideFileFormats.Write(Path.Combine(folder, SideFileFormats.Directory));
         groups += WriteGroup(folder, FifoFormats.Directory, FifoFormats.Commands());
         groups += WriteGroup(folder, DefaultsFormats.Directory, DefaultsFormats.Commands());
+        groups += WriteGroup(folder, OrderFormats.Directory, OrderFormats.Commands());
         File.WriteAllText(
             Path.Combine(folder, StoredFormats.ExpectedName),
             $"last {last.Index}\nchain {last.Chain:x16}\nstate {state.Machine.Digest:x16}\n"
@@ -92,7 +93,8 @@ internal static class FormatsWriter
         if (name is TopicFormats.Directory or TopicFormats.RetentionDirectory or KafkaProducerFormats.Directory
             or SettingsFormats.Directory or JobFormats.Directory or CompactionFormats.Directory
             or JobErrorFormats.Directory or TimerFormats.Directory or PlaceFormats.Directory
-            or ReopenFormats.Directory or FifoFormats.Directory or DefaultsFormats.Directory)
+            or ReopenFormats.Directory or FifoFormats.Directory or DefaultsFormats.Directory
+            or OrderFormats.Directory)
         {
             TopicFormats.WriteFiles(
                 new PosixStorage(Path.Combine(folder, name)), LogTestOptions.Cluster,

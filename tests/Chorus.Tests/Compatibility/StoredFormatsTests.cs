@@ -148,6 +148,18 @@ public sealed class StoredFormatsTests : IDisposable
     }
 
     [Fact]
+    public void A_stored_topic_has_its_boundary_and_recognizes_a_repeat_from_before_it()
+    {
+        string data = StoredFormats.Copy(10, OrderFormats.Directory, _folder.Path);
+        KvStateMachine store = StateReplay.Run(data, null, withUncommitted: false, default).Store;
+
+        Assert.Equal(StoredFormats.Expected(10, OrderFormats.Directory), $"{store.Digest:x16}");
+        Topic topic = store.Topics.Find("jobs")!;
+        Assert.Equal([2ul], Assert.Single(topic.Boundaries).Ends);
+        Assert.Equal(4, topic.Partitions.Sum(partition => (long)partition.End));
+    }
+
+    [Fact]
     public void A_stored_topic_of_version_10_has_no_limits_and_its_repeated_message_once()
     {
         string data = StoredFormats.Copy(10, DefaultsFormats.Directory, _folder.Path);
