@@ -46,28 +46,36 @@ internal sealed class ConsumerCommands(CommandContext context)
             .WithoutVariable();
         FlagOption<bool> ordered = Flag.Switch("ordered", "make a work queue an ordered consumer again")
             .WithoutVariable();
+        FlagOption<bool> byKey = Flag.Switch(
+            "order-by-key", "as -shared, and the queue runs one job of each key at a time, the oldest first")
+            .WithoutVariable();
+        FlagOption<bool> notByKey =
+            Flag.Switch("no-order-by-key", "let such a queue run its jobs in any order again").WithoutVariable();
         FlagOption<bool> fifo = Flag.Switch(
             "fifo", "as -shared, and the queue runs one job of each partition at a time, the oldest first")
             .WithoutVariable();
         FlagOption<bool> noFifo = Flag.Switch("no-fifo", "let a FIFO queue run its jobs in any order again")
             .WithoutVariable();
+        (FlagOption<bool> Flag, Kind Kind)[] kinds =
+        [
+            (shared, Kind.Share), (ordered, Kind.Unshare), (byKey, Kind.ShareByKey), (notByKey, Kind.EndByKey),
+            (fifo, Kind.ShareFifo), (noFifo, Kind.EndFifo),
+        ];
         return new Command(
             "set", "Makes a consumer a shared or an ordered one, which continues at its offsets. "
-                + "Stop its processes first. A work queue can gain or lose -fifo while it runs.")
+                + "Stop its processes first. A work queue can change its order while it runs.")
         {
             _topic, _name,
         }
             .Does(
-                context, [shared, ordered, fifo, noFifo],
+                context, [.. kinds.Select(one => one.Flag)],
                 [
                     new("Client consumer set jobs mail -shared", "from now on the topic keeps its unfinished jobs"),
-                    new("Client consumer set payments ledger -fifo", "the jobs of each key run in order"),
+                    new("Client consumer set payments ledger -order-by-key", "the jobs of each key run in order"),
                 ],
                 async (parsed, topics) =>
                 {
-                    Kind kind = KindToSet(
-                        parsed.GetValue(shared), parsed.GetValue(ordered), parsed.GetValue(fifo),
-                        parsed.GetValue(noFifo));
+                    Kind kind = KindToSet(kinds.Where(one => parsed.GetValue(one.Flag)).Select(one => one.Kind));
                     var share = new TopicStep
                     {
                         Kind = kind,
@@ -128,15 +136,14 @@ internal sealed class ConsumerCommands(CommandContext context)
                     await topic.DeleteConsumerAsync(name, topics.Stop).ConfigureAwait(false), topic.Name, name);
             });
 
-    private static Kind KindToSet(bool shared, bool ordered, bool fifo, bool noFifo) =>
-        (shared, ordered, fifo, noFifo) switch
-        {
-            (shared: true, ordered: false, fifo: false, noFifo: false) => Kind.Share,
-            (shared: false, ordered: true, fifo: false, noFifo: false) => Kind.Unshare,
-            (shared: _, ordered: false, fifo: true, noFifo: false) => Kind.ShareFifo,
-            (shared: _, ordered: false, fifo: false, noFifo: true) => Kind.EndFifo,
-            _ => throw ChorusException.Usage("name one kind of consumer", "Pass -shared, -ordered, -fifo or -no-fifo"),
-        };
+    // -shared may accompany the flags of an order, which imply it.
+    private static Kind KindToSet(IEnumerable<Kind> named) => named.ToArray() switch
+    {
+        [var only] => only,
+        [Kind.Share, not Kind.Unshare and var order] => order,
+        _ => throw ChorusException.Usage(
+            "name one kind of consumer", "Pass -shared, -ordered, -order-by-key, -fifo, -no-order-by-key or -no-fifo"),
+    };
 
     private static async Task NoteSkippedAsync(TopicOperations topics, string topic, ConsumerDescription old)
     {

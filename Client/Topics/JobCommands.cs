@@ -88,8 +88,8 @@ internal sealed class JobCommands(CommandContext context)
         FlagOption<string?> to = TopicFlag("to", "publish to this topic (default: TOPIC)");
         FlagOption<ulong?> job = JobFlag("only the job that has failed at this offset of TOPIC (default: all)");
         const string Description = "Runs the dead letters of a consumer again, each of them once. It publishes them to "
-            + "TOPIC. If that has other consumers, choose -alone, -all or -to; beside another work queue, -alone is "
-            + "the default.";
+            + "TOPIC. If that has other consumers, choose -alone, -all or -to; in a queue with order, and beside "
+            + "another work queue, -alone is the default.";
         return Named("replay", Description).Does(
             context, [alone, all, to, _deadLetters, job, _partition],
             [

@@ -136,6 +136,7 @@ internal static class TopicViews
     private static string OwnerOf(ConsumerDescription consumer) => consumer switch
     {
         { Jobs.Fifo: not null } => "fifo",
+        { Jobs.ByKey: not null } => "by key",
         { Jobs: not null } => "shared",
         { Members: > 0 } => "kafka",
         _ => "-",
@@ -153,25 +154,38 @@ internal static class TopicViews
                 Units.Count(jobs.Delayed), Units.Count(jobs.Dead),
                 consumer.Lag == 0 ? "-" : RoughAge(jobs.AgeOfOldest(DateTimeOffset.UtcNow)));
         }
-        string held = HeldPartitions(consumers.Select(one => (one.Topic.Name, one.Consumer.Name, one.Consumer.Jobs)));
+        string held = HeldUp(consumers.Select(one => (one.Topic.Name, one.Consumer.Name, one.Consumer.Jobs)));
         return held.Length == 0 ? table.ToString() : $"{table}\n\n{held}";
     }
 
-    /// <summary>The partitions of FIFO queues that a job holds up; empty if there are none.</summary>
-    public static string HeldPartitions(IEnumerable<(string Topic, string Consumer, JobCounts? Jobs)> consumers)
+    /// <summary>The partitions and the keys of queues that a job holds up; empty if there are none.</summary>
+    public static string HeldUp(IEnumerable<(string Topic, string Consumer, JobCounts? Jobs)> consumers)
     {
-        TextTable table = new("TOPIC", "CONSUMER", "PARTITION", "HELD UP BY JOB", "ATTEMPT", "JOBS BEHIND");
-        bool hasRows = false;
+        TextTable partitions = new("TOPIC", "CONSUMER", "PARTITION", "HELD UP BY JOB", "ATTEMPT", "JOBS BEHIND");
+        TextTable keys = new("TOPIC", "CONSUMER", "KEY", "PARTITION", "HELD UP BY JOB", "ATTEMPT", "JOBS BEHIND");
+        List<TextTable> filled = [];
+        long unlisted = 0;
         foreach ((string topic, string consumer, JobCounts? jobs) in consumers)
         {
             foreach (HoldingJob job in jobs?.Fifo?.Holders ?? [])
             {
-                table.Add(
-                    topic, consumer, $"{job.Partition}", $"{job.Offset}", $"{job.Attempts}", Units.Count(job.Behind));
-                hasRows = true;
+                partitions.Add([topic, consumer, .. CellsOf(job)]);
+                filled.Add(partitions);
             }
+            if (jobs?.ByKey is not { } byKey)
+                continue;
+            foreach (HoldingJob job in byKey.Holders)
+            {
+                keys.Add([topic, consumer, job.Key.Length > 0 ? job.Key : "-", .. CellsOf(job)]);
+                filled.Add(keys);
+            }
+            unlisted += byKey.HeldKeys - byKey.Holders.Count;
         }
-        return hasRows ? table.ToString() : "";
+        string more = unlisted > 0 ? $"\nand {Plural.Grouped(unlisted, "more key")}" : "";
+        return string.Join("\n\n", filled.Distinct().Select(table => table == keys ? $"{table}{more}" : $"{table}"));
+
+        static string[] CellsOf(HoldingJob job) =>
+            [$"{job.Partition}", $"{job.Offset}", $"{job.Attempts}", Units.Count(job.Behind)];
     }
 
     /// <summary>An age in its largest unit.</summary>

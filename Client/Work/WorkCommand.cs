@@ -33,6 +33,10 @@ internal sealed class WorkCommand(CommandContext context)
     private readonly FlagOption<int> _parallel =
         Flag.Integer("parallel", "N", "commands that run at once", 1, 1, JobRules.CountMax).WithoutVariable();
 
+    private readonly FlagOption<bool> _orderByKey = Flag.Switch(
+        "order-by-key", "run the jobs of each key in order: create such a queue, and fail if the consumer is not one")
+        .WithoutVariable();
+
     private readonly FlagOption<bool> _fifo = Flag.Switch(
         "fifo", "run the jobs of each partition in order: create a FIFO queue, and fail if the consumer is not one")
         .WithoutVariable();
@@ -40,7 +44,7 @@ internal sealed class WorkCommand(CommandContext context)
     private readonly FlagOption<int?> _tries = Flag.Value<int?>(
         "tries", "N", "attempts before a job becomes a dead letter",
         text => Flag.ParseInteger("tries", text, 1, int.MaxValue), null,
-        $"{WorkerOptions.DefaultTries}, and no limit in a FIFO queue").WithoutVariable();
+        $"{WorkerOptions.DefaultTries}, and no limit in a queue with order").WithoutVariable();
 
     private readonly FlagOption<double> _retryDelay = Flag.Seconds(
         "retry-delay", "the delay after the first failure; it doubles with each, up to 64 times this",
@@ -83,8 +87,8 @@ internal sealed class WorkCommand(CommandContext context)
         }
             .WithFlags(
             [
-                .. context.ClusterFlags, _consumer, _parallel, _fifo, _tries, _retryDelay, _retryFor, _timeLimit,
-                _grace, _lease, _deadLetters, _stopAtEnd,
+                .. context.ClusterFlags, _consumer, _parallel, _orderByKey, _fifo, _tries, _retryDelay, _retryFor,
+                _timeLimit, _grace, _lease, _deadLetters, _stopAtEnd,
             ])
             .WithExamples(
                 new("Client work jobs -consumer mail -parallel 4 -retry-for 24h -- ./send.sh", "start any number"),
@@ -125,7 +129,7 @@ internal sealed class WorkCommand(CommandContext context)
             {
                 // On a queue that keeps no order, a worker that has asked for it fails by itself.
                 if (await topics.FindConsumerAsync(options.Topic, options.Consumer).ConfigureAwait(false)
-                    is { Jobs: { } jobs, Lag: 0 } && (!options.Fifo || jobs.Fifo is not null))
+                    is { Jobs: { } jobs, Lag: 0 } && options.Order.Accepts(jobs.Order()))
                     return;
             }
             catch (ChorusClientException error) when (TopicResponses.IsOutage(error))
@@ -192,10 +196,12 @@ internal sealed class WorkCommand(CommandContext context)
         if (words[0].Length == 0)
             throw ChorusException.Usage("the command must not be empty");
         string topic = TopicWords.Name("topic", parsed.GetRequiredValue(_topic));
+        if (parsed.GetValue(_fifo) && parsed.GetValue(_orderByKey))
+            throw ChorusException.Usage("a queue has one order", "Pass only one of -order-by-key and -fifo");
         var options = new WorkerOptions(topic, parsed.GetValue(_consumer)!)
         {
             Concurrency = parsed.GetValue(_parallel),
-            Fifo = parsed.GetValue(_fifo),
+            Order = JobOrders.Of(parsed.GetValue(_fifo), parsed.GetValue(_orderByKey)),
             Tries = parsed.GetValue(_tries),
             RetryDelay = TimeSpan.FromSeconds(parsed.GetValue(_retryDelay)),
             RetryFor = TimeSpan.FromSeconds(parsed.GetValue(_retryFor)),

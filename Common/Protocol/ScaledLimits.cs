@@ -28,6 +28,12 @@ internal sealed class ScaledLimits
 
     public int OpenJobsMax { get; private init; } = 16_384;
 
+    public int LookAhead { get; private init; } = 100_000;
+
+    public int KeysPerStep { get; private init; } = 4_096;
+
+    public ulong KeyHashes { get; private init; } = ulong.MaxValue;
+
     public int JobErrorBytesMax { get; private init; } = 1_024;
 
     public int AllJobErrorsBytesMax { get; private init; } = 16 << 20;
@@ -62,6 +68,9 @@ internal sealed class ScaledLimits
         LapseDelayMsMin = 20,
         LapseDelayMsMax = 200,
         OpenJobsMax = 12,
+        LookAhead = 24,
+        KeysPerStep = 8,
+        KeyHashes = 16,
         JobErrorBytesMax = 24,
         AllJobErrorsBytesMax = 60,
         ShortJobErrorBytesMax = 4,

@@ -83,7 +83,7 @@ internal static class PictureText
         text.Append('\n').Append(consumers).Append('\n');
         if (summary.Lags.Count > TopicsShown)
             text.Append("and more with less lag: Client consumer list\n");
-        string held = TopicViews.HeldPartitions(
+        string held = TopicViews.HeldUp(
             summary.Lags.Take(TopicsShown).Select(one => (one.Topic, one.Consumer, (JobCounts?)one.Jobs)));
         if (held.Length > 0)
             text.Append('\n').Append(held).Append('\n');

@@ -386,9 +386,9 @@ internal static class FindingCatalogue
     });
 
     public static readonly FindingKind PartitionHeld = Add(new(
-        "partition_held", Severity.Warning, FindingSource.Server, "A message holds up its partition.",
-        "For 15 minutes a failing job of a FIFO queue, or one message of a running ordered consumer, has held up its "
-            + "partition. By default it is retried until it succeeds, or an operator gives it up.")
+        "partition_held", Severity.Warning, FindingSource.Server, "A message holds up its partition or its key.",
+        "For 15 minutes a failing job of a queue with order, or one message of a running ordered consumer, has held up "
+            + "its partition or its key. By default it is retried until it succeeds, or an operator gives it up.")
     {
         HoldsWait = false,
         Alert = "ChorusConsumerStalled",

@@ -53,12 +53,17 @@ internal static class ConsumerFindings
         string others = consumer.Progress.HoldsBoundary
             ? ", and with it all messages since the topic has got more partitions"
             : "";
+        string what = consumer.Jobs?.ByKey is null
+            ? $"{(isQueue ? "job" : "message")} {holder.Offset} has held up partition {holder.Partition} of"
+            : $"job {holder.Offset} of partition {holder.Partition} has held up its key"
+                + $"{KeyText(consumer.Progress.HeldKey)} in";
         return FindingCatalogue.PartitionHeld.Of(
-            $"{(isQueue ? "job" : "message")} {holder.Offset} has held up partition {holder.Partition} of consumer "
-                + $"{consumer.Consumer} of topic {consumer.Topic} for {time}{others}",
+            $"{what} consumer {consumer.Consumer} of topic {consumer.Topic} for {time}{others}",
             $"{errors}. Fix the cause, or go on without it: Client consumer give-up {words} -job {holder.Offset} "
                 + $"-partition {holder.Partition}");
     }
+
+    private static string KeyText(string label) => label.Length > 0 ? $" '{label}'" : "";
 
     private static IEnumerable<Finding> Examine(ConsumerLag consumer, DateTimeOffset logTime)
     {
@@ -66,7 +71,10 @@ internal static class ConsumerFindings
         string words = $"{consumer.Topic} {consumer.Consumer}";
         ConsumerProgress progress = consumer.Progress ?? new();
         foreach (ConsumerTrouble limit in progress.Limits)
-            yield return FindingCatalogue.ConsumerAtLimit.Of(limit.Text, $"{limit.Cure}. {DeletionWarning}");
+        {
+            string key = limit.Key.Length > 0 ? $", whose key is{KeyText(limit.Key)}" : "";
+            yield return FindingCatalogue.ConsumerAtLimit.Of(limit.Text + key, $"{limit.Cure}. {DeletionWarning}");
+        }
         if (progress.Paused)
         {
             yield return FindingCatalogue.ConsumerPaused.Of(

@@ -68,23 +68,23 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
     }
 
     /// <summary>
-    /// Commits with <c>from</c> and <c>to</c>, resets with <c>to</c>, and creates with neither. With <c>fifo</c> it
-    /// sets whether a work queue keeps order.
+    /// Commits with <c>from</c> and <c>to</c>, resets with <c>to</c>, and creates with neither. With <c>fifo</c> or
+    /// <c>order_by_key</c> it sets the order of a work queue.
     /// </summary>
     public async Task PutAsync(HttpContext context)
     {
         (string name, string consumer) = (TopicRequest.TopicOf(context), TopicRequest.ConsumerToMove(context));
         byte[] body = await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false);
-        var fields = new JsonFields(JsonFields.Parse(body), "from", "to", "partition", "fifo");
+        var fields = new JsonFields(JsonFields.Parse(body), "from", "to", "partition", "fifo", "order_by_key");
         (TopicPlace? from, TopicPlace? to) =
             (OffsetRoutes.PlaceOf(fields, "from"), OffsetRoutes.PlaceOf(fields, "to"));
         int? partition = (int?)fields.Integer("partition", 0, TopicLimits.PartitionsMax - 1)
             ?? to?.Cursor?.Only ?? from?.Cursor?.Only;
         if (from is not null && (to is null || from is { Cursor: null, Offset: null }))
             throw JsonFields.Invalid("a commit needs to, and an offset or a cursor in from");
-        bool? fifo = fields.Boolean("fifo");
-        if (fifo is not null && (to is not null || partition is not null))
-            throw JsonFields.Invalid("fifo must be the only field; move the offsets with a request of their own");
+        Kind? ordering = OrderingOf(fields);
+        if (ordering is not null && (to is not null || partition is not null))
+            throw JsonFields.Invalid("an order must be the only field; move the offsets with a request of their own");
         TopicInfo topic = await TopicRoutes.FindAsync(requests, name, context.RequestAborted).ConfigureAwait(false);
         ConsumerInfo? stored = topic.Consumers.FirstOrDefault(one => one.Name == consumer);
         var conditions = TopicConditions.Of(context, takesTag: from is null && to is not null);
@@ -93,8 +93,8 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         if (conditions.Tag is { } tag)
             template.Seen = StateTags.Check(context, tag, topic, stored!);
         TopicCursor? after = to is null ? null : await FindAsync(to).ConfigureAwait(false);
-        if (fifo is not null)
-            await SetFifoAsync(context, template, fifo.Value, stored).ConfigureAwait(false);
+        if (ordering is not null)
+            await SetOrderAsync(context, template, ordering.Value, stored).ConfigureAwait(false);
         else if (stored is null && from is null && pages.ServesHistory)
         {
             TopicCursor start = after is { Only: null } ? after : await TopicPlace.Start
@@ -130,6 +130,15 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         Consumer = TopicRequest.NameOf(context, "consumer"),
     });
 
+    private static Kind? OrderingOf(JsonFields fields) =>
+        (fields.Boolean("fifo"), fields.Boolean("order_by_key")) switch
+        {
+            (null, null) => null,
+            ({ } fifo, null) => fifo ? Kind.ShareFifo : Kind.EndFifo,
+            (null, { } byKey) => byKey ? Kind.ShareByKey : Kind.EndByKey,
+            _ => throw JsonFields.Invalid("a queue has one order; name either order_by_key or fifo"),
+        };
+
     private static string KindOf(ConsumerInfo consumer) => consumer switch
     {
         _ when JobRules.IsReplayer(consumer.Name) => "internal",
@@ -158,14 +167,14 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         return TopicRoutes.ApplyAsync(requests, step);
     }
 
-    private async Task SetFifoAsync(HttpContext context, TopicStep template, bool isFifo, ConsumerInfo? stored)
+    private async Task SetOrderAsync(HttpContext context, TopicStep template, Kind kind, ConsumerInfo? stored)
     {
         // The route needs only the right to consume, which does not include changing a queue for all its workers.
         DataGuard.Require(context, Rights.Write);
         DataGuard.PermitTopic(context, template.Topic, Rights.Write);
         // An ordered consumer is refused: its readers over HTTP are no members, so nothing else would protect them.
-        bool converts = isFifo && stored is { Shared: not null };
-        var step = new TopicStep(template) { Kind = isFifo ? Kind.ShareFifo : Kind.EndFifo, Converts = converts };
+        bool converts = kind.IsShare() && stored is { Shared: not null };
+        var step = new TopicStep(template) { Kind = kind, Converts = converts };
         await TopicRoutes.ApplyAsync(requests, step).ConfigureAwait(false);
     }
 

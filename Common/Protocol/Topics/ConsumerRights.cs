@@ -33,8 +33,9 @@ internal static class ConsumerRights
             && step.LeaseMs == TopicLimits.LeaseMsMin,
         Kind.Leave => !step.HasOffset,
         // A RESET is how a new consumer gets its first offsets, and a commit in Kafka can set any offset too.
-        Kind.Join or Kind.Commit or Kind.Reset or Kind.Mark or Kind.Take or Kind.TakeFifo or Kind.Settle => true,
-        Kind.Share or Kind.ShareFifo => !step.Converts,
+        Kind.Join or Kind.Commit or Kind.Reset or Kind.Mark or Kind.Settle => true,
+        _ when step.Kind.IsTake() => true,
+        _ when step.Kind.IsShare() => !step.Converts,
         Kind.Publish => command.Any(other => GivesUpTo(other, step.Topic)),
         Kind.Create => JobRules.MayBeDeadLetters(step.Topic) && KeepsLetters.Equals(step.Settings),
         _ => false,

@@ -17,6 +17,12 @@ internal static class JobRules
     /// <summary>The same for a cluster.</summary>
     public const int AllOpenJobsMax = 262_144;
 
+    /// <summary>While more messages than this wait in a queue with order by key, it takes no further keys.</summary>
+    public static int LookAhead => ScaledLimits.Current.LookAhead;
+
+    /// <summary>Most new messages in one NOTE_KEYS.</summary>
+    public static int KeysPerStep => ScaledLimits.Current.KeysPerStep;
+
     /// <summary>Longest delay of a retry, seven days.</summary>
     public const int DelayMsMax = 7 * 86_400_000;
 
@@ -35,7 +41,7 @@ internal static class JobRules
     public static string? Check(TopicStep step) => TopicRules.CheckName("consumer", step.Consumer) ?? step.Kind switch
     {
         _ when step.Kind.IsTake() && step.Count is 0 or > CountMax => $"a TAKE must ask for 1 to {CountMax} jobs",
-        Kind.Take or Kind.TakeFifo or Kind.Claim => TopicRules.CheckLease(step.LeaseMs),
+        _ when step.Kind.IsTake() || step.Kind == Kind.Claim => TopicRules.CheckLease(step.LeaseMs),
         Kind.Skip when step.Offset <= step.From || step.Offset - step.From > 2 => "a SKIP is for one or two messages",
         Kind.Reopen when step.TopicId == 0 || !step.HasOffset => "a REOPEN needs the id of its topic, and an offset",
         Kind.Mark when step.Member.Length > 0 => TopicRules.CheckName("member", step.Member),
@@ -76,7 +82,7 @@ internal static class JobRules
 
     /// <summary>Whether a command does more than settle and take jobs.</summary>
     public static bool HasEffects(TopicSteps steps, bool isEdit) =>
-        isEdit || steps.Steps.Any(step => step.Kind is not (Kind.Settle or Kind.Take or Kind.TakeFifo));
+        isEdit || steps.Steps.Any(step => step.Kind != Kind.Settle && !step.Kind.IsTake());
 
     /// <summary>The consumer of a dead-letter topic that records how far the letters of another are replayed.</summary>
     public static string ReplayerOf(string topic, string consumer)
@@ -117,11 +123,6 @@ internal static class JobRules
     /// <summary>What the processes of a paused consumer report.</summary>
     public static string PausedText(string topic, string consumer) =>
         $"the consumer is paused until Client consumer resume {topic} {consumer}";
-
-    /// <summary>Why a worker ends that has asked for jobs in order.</summary>
-    public static string NotFifoText(string topic, string consumer) =>
-        $"consumer {consumer} of topic {topic} is not a FIFO queue; choose another name, or run: Client consumer set "
-        + $"{topic} {consumer} -fifo";
 
     /// <summary>The messages that a consumer of either kind has passed in some partitions.</summary>
     public static ulong CountFinished(IEnumerable<ConsumerPosition> positions) =>

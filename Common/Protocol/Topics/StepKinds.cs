@@ -67,6 +67,11 @@ internal static class StepKinds
         new(Kind.EndFifo, Version: 9, StepFamily.Control),
 
         new(Kind.ExpireProducers, Version: 10, Sender: Leader),
+        new(Kind.ShareByKey, Version: 10),
+        new(Kind.TakeByKey, Version: 10, Company: StepCompany.Last),
+        new(Kind.EndByKey, Version: 10, StepFamily.Control),
+        // Apply cannot verify the hashes, and a wrong one would break the order of its key.
+        new(Kind.NoteKeys, Version: 10, Sender: Leader),
     }.ToFrozenDictionary(row => row.Kind);
 
     /// <summary>The row of a kind; null if this program does not know it. Allocates nothing.</summary>
@@ -91,10 +96,10 @@ internal static class StepKinds
     public static bool IsTimer(this Kind kind) => kind.Row() is { Family: StepFamily.Timer };
 
     /// <summary>Whether they create a shared consumer if it is missing.</summary>
-    public static bool IsShare(this Kind kind) => kind is Kind.Share or Kind.ShareFifo;
+    public static bool IsShare(this Kind kind) => kind is Kind.Share or Kind.ShareFifo or Kind.ShareByKey;
 
     /// <summary>Whether they lease the next jobs of a shared consumer.</summary>
-    public static bool IsTake(this Kind kind) => kind is Kind.Take or Kind.TakeFifo;
+    public static bool IsTake(this Kind kind) => kind is Kind.Take or Kind.TakeFifo or Kind.TakeByKey;
 
     /// <summary>Whether they steer a consumer that exists, or one of its jobs.</summary>
     public static bool IsControl(this Kind kind) => kind.Row() is { Family: StepFamily.Control };

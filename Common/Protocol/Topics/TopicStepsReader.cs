@@ -209,7 +209,8 @@ internal sealed class TopicStepsReader
         switch (field.Field, field.WireType)
         {
             case (TopicStep.KindFieldNumber, 0) when field.Number
-                is (ulong)Kind.Settle or (ulong)Kind.Take or (ulong)Kind.TakeFifo or (ulong)Kind.Commit:
+                is (ulong)Kind.Settle or (ulong)Kind.Take or (ulong)Kind.TakeFifo or (ulong)Kind.TakeByKey
+                or (ulong)Kind.Commit:
                 step.Kind = (Kind)field.Number;
                 return true;
             case (TopicStep.OffsetFieldNumber, 0):

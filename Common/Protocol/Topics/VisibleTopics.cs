@@ -28,6 +28,8 @@ internal static class VisibleTopics
     /// <param name="caller">Null without authentication.</param>
     public static Status For(Status status, Principal? caller)
     {
+        if (caller?.Has(Rights.Read) == false)
+            status = WithoutKeys(status);
         if (caller is not { IsLimited: true })
             return status;
         var visible = new Status(status)
@@ -43,7 +45,25 @@ internal static class VisibleTopics
         return visible;
     }
 
-    /// <summary>The same for what a Logger says about itself.</summary>
+    /// <summary>The status without the keys of messages, for those who may not read them.</summary>
+    public static Status WithoutKeys(Status status)
+    {
+        TopicSummary summary = TopicSummary.Parser.ParseFrom(status.Topics);
+        ConsumerLag[] queues = [.. summary.Lags.Where(lag => lag.Jobs?.ByKey is not null)];
+        if (queues.Length == 0)
+            return status;
+        foreach (ConsumerLag queue in queues)
+        {
+            foreach (HoldingJob holder in queue.Jobs.ByKey.Holders)
+                holder.Key = "";
+            foreach (ConsumerTrouble limit in queue.Progress?.Limits ?? [])
+                limit.Key = "";
+            queue.Progress?.HeldKey = "";
+        }
+        return new Status(status) { Topics = summary.ToByteString() };
+    }
+
+    /// <summary>As <see cref="For(Status, Principal?)"/>, for what a Logger says about itself.</summary>
     public static LogDescription? For(LogDescription? description, Principal? caller)
     {
         if (caller is not { IsLimited: true } || description?.Following is not { } following)

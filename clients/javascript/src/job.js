@@ -39,7 +39,7 @@ const CONFLICTS_MAX = 20;
  * @property {(error: unknown) => void} onError
  */
 
-/** The value of a job is not JSON. No retry would change that, and in a FIFO queue retries never end. */
+/** The value of a job is not JSON. No retry would change that, and with order, retries never end. */
 class MalformedJob extends SyntaxError {}
 
 /** A message that a worker has taken. */

@@ -24,9 +24,10 @@ const TIMEOUT_MS_MAX = 2 ** 31 - 1;
  * @typedef {object} WorkOptions
  * @property {AbortSignal} [signal] Stops the worker, which lets its running jobs end first.
  * @property {number} [concurrency] How many jobs run at a time. The default is 1.
+ * @property {boolean} [orderByKey] Runs the jobs of each key in order. Creates such a queue, and fails on any other.
  * @property {boolean} [fifo] Runs the jobs of each partition in order. Creates a FIFO queue, and fails on any other.
  * @property {number} [tries] After this many attempts a job is a dead letter. The default is 5, within 15 seconds,
- *   and no limit in a FIFO queue.
+ *   and no limit in a queue with order.
  * @property {string} [retryFor] Keeps trying for this long instead, such as "24h".
  * @property {number} [timeoutMs] A handler that takes longer has failed. The default is one minute.
  * @property {number} [leaseMs] How long the jobs of a crashed worker wait. The default is 30 seconds.
@@ -41,6 +42,7 @@ export async function work(target, options) {
   const {
     signal,
     concurrency = 1,
+    orderByKey,
     fifo,
     tries,
     retryFor,
@@ -57,6 +59,7 @@ export async function work(target, options) {
   requireCount("concurrency", concurrency, CONCURRENCY_MAX);
   requireCount("timeoutMs", timeoutMs, TIMEOUT_MS_MAX);
   const settings = new URLSearchParams({ wait: WAIT, lease: `${leaseMs}ms` });
+  if (orderByKey) settings.set("order_by_key", "true");
   if (fifo) settings.set("fifo", "true");
   if (tries !== undefined) settings.set("tries", `${tries}`);
   if (retryFor !== undefined) settings.set("retry_for", `${durationOf("retryFor", retryFor)}`);

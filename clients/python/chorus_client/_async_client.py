@@ -173,6 +173,7 @@ class AsyncChorus:
         *,
         stop: asyncio.Event | None = None,
         concurrency: int = 1,
+        order_by_key: bool = False,
         fifo: bool = False,
         tries: int | None = None,
         retry_for: Duration | None = None,
@@ -186,7 +187,7 @@ class AsyncChorus:
         """
         queue = Queue(self._servers, topic, consumer, handler, lease, timeout, stop or asyncio.Event())
         settings = {"lease": lease, "tries": tries, "retry_for": duration_of(retry_for), "dead_letters": dead_letters}
-        await Worker(queue, concurrency, settings, fifo=fifo).run()
+        await Worker(queue, concurrency, settings, order_by_key=order_by_key, fifo=fifo).run()
 
     async def subscribers(self, topic: str) -> Subscribers:
         """Who is online: the users whose tickets follow a topic at this client's servers. It asks each server once."""

@@ -184,6 +184,7 @@ class Chorus:
         *,
         stop: threading.Event | None = None,
         concurrency: int = 1,
+        order_by_key: bool = False,
         fifo: bool = False,
         tries: int | None = None,
         retry_for: Duration | None = None,
@@ -199,9 +200,10 @@ class Chorus:
             consumer: The name of the queue. All workers with this name share the jobs.
             stop: Ends this call, once the running jobs have ended. So does Ctrl-C.
             concurrency: How many jobs run at a time.
+            order_by_key: Runs the jobs of each key in order. Creates such a queue, and fails on any other.
             fifo: Runs the jobs of each partition in order. Creates a FIFO queue, and fails on any other.
             tries: After this many attempts a job is a dead letter. The default is 5, within 15 seconds, and no limit
-                in a FIFO queue.
+                in a queue with order.
             retry_for: Keeps trying for this long instead.
             timeout: A handler that takes more seconds has failed.
             lease: For how many seconds the jobs of a crashed worker wait.
@@ -209,7 +211,7 @@ class Chorus:
         """
         queue = Queue(self._servers, topic, consumer, handler, lease, timeout, stop or threading.Event())
         settings = {"lease": lease, "tries": tries, "retry_for": duration_of(retry_for), "dead_letters": dead_letters}
-        complete(Worker(queue, concurrency, settings, fifo=fifo).run())
+        complete(Worker(queue, concurrency, settings, order_by_key=order_by_key, fifo=fifo).run())
 
     def subscribers(self, topic: str) -> Subscribers:
         """Who is online: the users whose tickets follow a topic at this client's servers. It asks each server once."""

@@ -36,7 +36,7 @@ LAST_RELEASE_TIMEOUT = 5
 
 
 class MalformedJob(RejectJob, json.JSONDecodeError):
-    """The value of a job is not JSON. No retry would change that, and in a FIFO queue retries never end."""
+    """The value of a job is not JSON. No retry would change that, and with order, retries never end."""
 
 
 class Job(Message):

@@ -23,7 +23,9 @@ CONCURRENCY_MAX = 1024
 class Worker:
     """Takes the jobs of a queue. An Attempt does the rest for each."""
 
-    def __init__(self, queue: Queue, concurrency: int, settings: Fields, *, fifo: bool = False) -> None:
+    def __init__(
+        self, queue: Queue, concurrency: int, settings: Fields, *, order_by_key: bool = False, fifo: bool = False
+    ) -> None:
         # A handler that cannot be called would turn every job into a dead letter.
         needs_loop = inspect.iscoroutinefunction(queue.handler) and not queue.servers.runtime.is_async
         if needs_loop or inspect.isgeneratorfunction(queue.handler):
@@ -42,6 +44,8 @@ class Worker:
         if not 0 < queue.timeout <= threading.TIMEOUT_MAX:
             raise ValueError("timeout must be a finite number of seconds above 0")
         given = {name: value for name, value in settings.items() if value is not None}
+        if order_by_key:
+            given["order_by_key"] = "true"
         if fifo:
             given["fifo"] = "true"
         self._take_path = f"{queue.path}/take?wait={WAIT_SECONDS}&{urlencode(given)}"

@@ -1,6 +1,5 @@
 using Chorus.Common.Protocol;
 using Chorus.Simulation.Checks;
-using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Simulation.Topics;
 
@@ -13,16 +12,16 @@ internal sealed class FifoLedger(Situations seen)
     public static void CheckReceipt(ModelQueue queue, TopicRecord.Types.Job job, ulong index)
     {
         var place = new JobReceipt { Partition = job.Partition, Offset = job.Offset };
-        if (queue.IsFifo && job.Receipt != 0 && queue.JobOf(place).Receipt == 0)
+        if (queue.Order != JobOrder.None && job.Receipt != 0 && queue.JobOf(place).Receipt == 0)
             throw new Violation("a take voids the other receipts of its partition", $"{job} has one at {index}");
     }
 
     /// <summary>A take of any queue has succeeded.</summary>
     public void Take(ModelQueue queue, TopicStep step, TopicResult result, long timeMicros)
     {
-        if (result.Fifo != queue.IsFifo)
+        if (result.Order() != queue.Order)
             throw new Violation("only an operator changes whether a queue keeps order", $"{step} gets {result}");
-        if (step.Kind == Kind.TakeFifo && !queue.IsFifo && result.Jobs.Count > 0)
+        if (!step.Kind.Order().Accepts(queue.Order) && result.Jobs.Count > 0)
             throw new Violation("a worker that asks for order gets no other jobs", $"{step} gets {result}");
         if (!queue.IsFifo)
             return;
@@ -55,7 +54,7 @@ internal sealed class FifoLedger(Situations seen)
     /// <summary>A valid receipt is used. The effects of a job commit with its acknowledgement.</summary>
     public void Settle(ModelQueue queue, JobReceipt receipt)
     {
-        if (receipt.Action != JobReceipt.Types.Action.Ack || !queue.JobOf(receipt).IsInOrder)
+        if (!queue.IsFifo || receipt.Action != JobReceipt.Types.Action.Ack || !queue.JobOf(receipt).IsInOrder)
             return;
         seen.Note(Situation.JobFinishedInOrder);
         ulong oldest = queue.FloorOf((int)receipt.Partition);

@@ -18,6 +18,7 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
     private const ulong RestoreEvery = 8;
 
     private readonly FifoLedger _fifo = new(seen);
+    private readonly KeyLedger _byKey = new(store, seen);
 
     /// <summary>The jobs that a worker has done without effects.</summary>
     public HashSet<(string Stream, ulong Offset)> Handled { get; } = [];
@@ -34,8 +35,10 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
         StepCount++;
         if (step.Kind.IsShare())
             Share(topic, step);
-        else if (step.Kind == Kind.EndFifo)
-            topic.Queues[step.Consumer].EndOrder();
+        else if (step.Kind is Kind.EndFifo or Kind.EndByKey)
+            topic.Queues[step.Consumer].End(step.Kind == Kind.EndFifo ? JobOrder.Partition : JobOrder.Key);
+        else if (step.Kind == Kind.NoteKeys)
+            _byKey.CheckHashes(topic, step);
         else if (step.Kind.IsTake())
             Take(topic.Queues[step.Consumer], step, result, command);
         else if (step.Kind == Kind.Claim)
@@ -102,11 +105,11 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
     private void Share(ModelTopic topic, TopicStep step)
     {
         bool isNew = topic.Queues.TryAdd(step.Consumer, new ModelQueue(topic));
-        if (step.Kind != Kind.ShareFifo || !(isNew || step.Converts))
+        if (step.Kind == Kind.Share || !(isNew || step.Converts))
             return;
         ModelQueue queue = topic.Queues[step.Consumer];
-        seen.NoteIf(!queue.IsFifo && queue.OpenJobs.Any(), Situation.OrderBegunWithOpenJobs);
-        queue.IsFifo = true;
+        seen.NoteIf(queue.Order != step.Kind.Order() && queue.OpenJobs.Any(), Situation.OrderBegunWithOpenJobs);
+        queue.Keep(step.Kind.Order());
     }
 
     private void Take(ModelQueue queue, TopicStep step, TopicResult result, Command command)
@@ -119,6 +122,7 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
             throw new Violation("a paused consumer hands out nothing", $"{step} gets {result}");
         seen.NoteIf(queue.IsPaused, Situation.PausedQueueAsked);
         _fifo.Take(queue, step, result, command.TimeMicros);
+        _byKey.Take(queue, step, result, command.TimeMicros);
         foreach (TakenJob taken in result.Jobs)
         {
             JobReceipt receipt = taken.Receipt;
@@ -139,11 +143,11 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
             seen.NoteIf(job.Receipt != 0, Situation.JobRetakenAfterLease);
             seen.NoteIf(taken.Suspect, Situation.SuspectTaken);
             job.Receipt = receipt.Index;
-            job.IsInOrder = queue.IsFifo;
+            job.IsInOrder = queue.Order != JobOrder.None;
             job.DueMicros = command.TimeMicros + (step.LeaseMs * 1_000L);
         }
         seen.NoteIf(store.Topics.JobCount >= JobRules.OpenJobsMax && !result.HasMore, Situation.ManyJobsOpen);
-        if (result.Jobs.Count > 0 && !queue.IsFifo)
+        if (result.Jobs.Count > 0 && queue.Order == JobOrder.None)
             CheckShares(queue, step, result);
         if (result.Jobs.Count > 0 && command.Index % RestoreEvery == 0)
             CheckRestore(step, result, command);
@@ -154,13 +158,13 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
     private void CheckTurn(ModelQueue queue, JobReceipt receipt, uint attempt)
     {
         bool isRetry = queue.Knows(receipt);
-        // In a FIFO queue the partitions take turns instead.
-        bool overtakes = isRetry && queue.HasNewJob && !queue.IsFifo;
+        // With order, a new job may have to wait for the retry.
+        bool overtakes = isRetry && queue.HasNewJob && queue.Order == JobOrder.None;
         seen.NoteIf(overtakes, Situation.RetryAheadOfNewJob);
         bool isUntried = isRetry && attempt == 1 && !queue.JobOf(receipt).IsRetry;
         if (!isUntried)
             queue.RetriesInRow = overtakes ? queue.RetriesInRow + 1 : 0;
-        queue.NewJobsInRow = isRetry || queue.IsFifo ? 0 : queue.NewJobsInRow + 1;
+        queue.NewJobsInRow = isRetry || queue.Order != JobOrder.None ? 0 : queue.NewJobsInRow + 1;
         queue.JobOf(receipt).IsRetry = isRetry;
         if (queue.RetriesInRow > 1)
             throw new Violation("a healthy job begins within a bound", $"{receipt} is the second retry ahead of one");
@@ -242,6 +246,7 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
             if (receipt.Action == JobAction.Ack && !command.HasEffects && !Handled.Contains((stream, receipt.Offset)))
                 throw new Violation("a job is done or a dead letter", $"{receipt} of {stream} is neither");
             _fifo.Settle(queue, receipt);
+            _byKey.Settle(queue, receipt);
             job.DueMicros = command.TimeMicros + (receipt.AfterMs * 1_000L);
             job.IsExcused = receipt is { Action: JobAction.Extend, Stopping: true };
             job.IsDone = receipt.Action == JobAction.Ack;
@@ -276,7 +281,9 @@ internal sealed class ModelQueue(ModelTopic topic)
 
     public bool IsPaused { get; set; }
 
-    public bool IsFifo { get; set; }
+    public JobOrder Order { get; private set; }
+
+    public bool IsFifo => Order == JobOrder.Partition;
 
     public ModelTopic Topic => topic;
 
@@ -297,7 +304,7 @@ internal sealed class ModelQueue(ModelTopic topic)
 
     /// <summary>Whether a job waits for its first attempt, and may be opened.</summary>
     public bool HasNewJob => OpenJobs.Count() < JobRules.OpenJobsMax && topic.Partitions.Index()
-        .Any(one => FloorOf(one.Index) < one.Item.End && !_jobs.ContainsKey((one.Index, one.Item.End - 1)));
+        .Any(one => UnfinishedIn(one.Index).Any(job => !Knows(job)));
 
     /// <summary>Whether it has no unfinished job.</summary>
     public bool IsEmpty => topic.Partitions.Index().All(one => FloorOf(one.Index) == one.Item.End);
@@ -309,6 +316,16 @@ internal sealed class ModelQueue(ModelTopic topic)
         while (_jobs.GetValueOrDefault((partition, floor)) is { IsDone: true })
             floor++;
         return _floors[partition] = floor;
+    }
+
+    /// <summary>The places of a partition's messages that are open jobs, or were never taken.</summary>
+    public IEnumerable<JobReceipt> UnfinishedIn(int partition)
+    {
+        for (ulong offset = FloorOf(partition); offset < topic.Partitions[partition].End; offset++)
+        {
+            if (_jobs.GetValueOrDefault((partition, offset)) is not { IsDone: true })
+                yield return new JobReceipt { Partition = (uint)partition, Offset = offset };
+        }
     }
 
     /// <summary>Whether the job of a receipt was taken. It may be of an earlier topic with this name.</summary>
@@ -334,10 +351,15 @@ internal sealed class ModelQueue(ModelTopic topic)
     /// <summary>Whether a job lies behind a boundary before which another one is not finished.</summary>
     public bool IsHeldBack(int partition, ulong offset) => topic.IsHeldBack(partition, offset, FloorOf);
 
-    /// <summary>It is no FIFO queue any more.</summary>
-    public void EndOrder()
+    /// <summary>It loses an order, if it has that one.</summary>
+    public void End(JobOrder order) => Keep(order == Order ? JobOrder.None : Order);
+
+    /// <summary>It has an order from now on. The jobs that are running are not bound by a new one.</summary>
+    public void Keep(JobOrder order)
     {
-        IsFifo = false;
+        if (order == Order)
+            return;
+        Order = order;
         foreach (ModelJob job in _jobs.Values)
             job.IsInOrder = false;
     }
@@ -374,7 +396,7 @@ internal sealed class ModelJob
     /// <summary>Whether it was last handed out as a retry.</summary>
     public bool IsRetry { get; set; }
 
-    /// <summary>Whether it must be the next job of its partition to finish.</summary>
+    /// <summary>Whether it must be the next job of its partition or its key to finish.</summary>
     public bool IsInOrder { get; set; }
 
     /// <summary>Whether its next take is no attempt.</summary>

@@ -10,7 +10,8 @@ internal sealed class TopicFeatures
     {
         HasKafka = run.Kind == RunKind.Topics && run.Has("Kafka's producers", 0.75);
         HasQueues = HasKafka && run.Has("work queues", 0.7);
-        HasFifoQueue = HasQueues && run.Has("FIFO", 0.3);
+        bool isFifo = HasQueues && run.Has("FIFO", 0.3);
+        QueueOrder = JobOrders.Of(isFifo, byKey: HasQueues && !isFifo && run.Has("order by key", 0.45));
         bool isUpgraded = run.Kind != RunKind.Cluster && run.Has("upgraded cluster", 0.4);
         FoundingVersion = isUpgraded ? CommandVersions.Automatic : CommandVersions.Newest;
         bool hasLargeBatches = run.Kind != RunKind.KafkaClients && run.Has("large batches", 0.9);
@@ -23,8 +24,8 @@ internal sealed class TopicFeatures
     /// <summary>Whether it also has shared consumers.</summary>
     public bool HasQueues { get; }
 
-    /// <summary>Whether its shared consumer keeps order for most of the run.</summary>
-    public bool HasFifoQueue { get; }
+    /// <summary>The order that its shared consumer keeps for most of the run.</summary>
+    public JobOrder QueueOrder { get; }
 
     /// <summary>The newest command version, or that of a cluster which the previous release has founded.</summary>
     public byte FoundingVersion { get; }

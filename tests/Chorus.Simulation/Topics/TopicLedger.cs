@@ -191,7 +191,7 @@ internal sealed class TopicLedger
         {
             TopicStep step = steps.Steps[i];
             Apply(step, reply.Results[i], timeMicros);
-            if (step.Kind.IsShare() || step.Kind.IsTake() || step.Kind is Kind.Settle or Kind.Wake
+            if (step.Kind.IsShare() || step.Kind.IsTake() || step.Kind is Kind.Settle or Kind.Wake or Kind.NoteKeys
                 || (step.Kind.IsControl() && step.Consumer == WorkerProgram.Consumer))
                 Jobs.Apply(Find(step.Topic)!, step, reply.Results[i], command);
         }

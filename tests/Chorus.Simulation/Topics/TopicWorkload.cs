@@ -161,15 +161,17 @@ internal sealed class TopicWorkload
 
     private void StartWorkers(string topic)
     {
-        bool isFifo = _cluster.Context.Features.HasFifoQueue;
+        JobOrder order = _cluster.Context.Features.QueueOrder;
         // The last one stands for the workers of earlier releases, which do not ask for order.
         _workers.AddRange(Enumerable.Range(0, 3).Select(
-            i => new WorkerProgram(new(_cluster, $"w{i}"), topic) { AsksForOrder = isFifo && i < 2 }));
+            i => new WorkerProgram(new(_cluster, $"w{i}"), topic) { Order = i < 2 ? order : JobOrder.None }));
         _workers.ForEach(worker => worker.Start());
         new CarelessWorker(new(_cluster, "script"), topic).Think();
         new ConsumerOperator(new(_cluster, "oncall"), topic).Think();
-        if (isFifo)
-            new FifoOperator(new(_cluster, "sorter"), topic).Think();
+        if (order != JobOrder.None)
+            new OrderOperator(new(_cluster, "sorter"), topic, order).Think();
+        if (order == JobOrder.Key)
+            new AccountProducer(new(_cluster, "bank"), topic).Think();
     }
 
     private void StopWorkers()

@@ -31,8 +31,8 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
     private JobWorker _worker = null!;
     private bool _isStopped;
 
-    /// <summary>Whether it has the option <see cref="WorkerOptions.Fifo"/> while the workload runs.</summary>
-    public bool AsksForOrder { get; init; }
+    /// <summary>What it asks for while the workload runs.</summary>
+    public JobOrder Order { get; init; }
 
     /// <summary>The publish that is the effect of a job, or its dead letter. The ledger allows only one.</summary>
     public static TopicStep EffectOf(string stream, JobReceipt job, string target = "effects") => new()
@@ -70,7 +70,7 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
         _process = process;
         _inHand.Clear();
         _worker = new JobWorker(
-            process, _options with { Fifo = AsksForOrder && caller.IsRunning }, jobs => Accept(process, jobs),
+            process, _options with { Order = caller.IsRunning ? Order : JobOrder.None }, jobs => Accept(process, jobs),
             status => Later(process, 100, () => Follow(process, status)));
         _worker.Start();
     }
@@ -129,14 +129,14 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
 
     private bool IsFaulty(double chance) => caller.IsRunning && caller.Random.Chance(chance);
 
-    private bool RetriesWithoutEnd(HeldJob job) => job.Topic.Fifo && _options.Tries is null;
+    private bool RetriesWithoutEnd(HeldJob job) => job.Topic.Order() != JobOrder.None && _options.Tries is null;
 
     private string StreamOf(HeldJob job) =>
         TopicMember.EffectsOf(caller.Ledger.Find(job.Topic.TopicId), Consumer, (int)job.Taken.Receipt.Partition);
 
     private void Follow(MemberProcess process, WorkerStatus status)
     {
-        if (status.Failure is { } failure && !(AsksForOrder && MeansNoOrder(failure)))
+        if (status.Failure is { } failure && !(Order != JobOrder.None && MeansNoOrder(failure)))
             throw new Violation("a worker survives faults", $"{caller.Name}: {failure.Message}");
         if (status.HasLeft)
             End(process);

@@ -129,11 +129,13 @@ internal sealed class DeadJobs(
 
     /// <summary>Whether a replay that was given no choice reopens, instead of publishing or refusing.</summary>
     /// <remarks>
-    /// After a publish, another work queue would do its job twice. Ordered consumers may be meant to see the retry, as
-    /// an audit is, so beside only those the operator must choose.
+    /// After a publish, another work queue would do its job twice, and a queue with order would run it behind the later
+    /// jobs of its key. Ordered consumers may be meant to see the retry, as an audit is, so beside only those the
+    /// operator must choose.
     /// </remarks>
     public bool ReopensByDefault() => ObstacleToReopening() is null
-        && topic.Consumers.Any(one => one.Shared is not null && OtherConsumers.Contains(one.Name));
+        && topic.Consumers.Any(one => one.Shared is { } queue
+            && (one.Name == consumer ? queue.Order() != JobOrder.None : OtherConsumers.Contains(one.Name)));
 
     /// <summary>Gives a job back to its own queue, at its original offset.</summary>
     /// <exception cref="NotReopenedException">The topic lacks its message. The letter stays.</exception>

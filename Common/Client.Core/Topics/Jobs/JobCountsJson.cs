@@ -6,7 +6,7 @@ namespace Chorus.Common.Client;
 /// <summary>The jobs of a shared consumer, the same in the status, over HTTP and on the command line.</summary>
 internal static class JobCountsJson
 {
-    /// <summary>Adds the field <c>jobs</c> to a shared consumer, and <c>fifo</c> to a FIFO queue.</summary>
+    /// <summary>Adds the field <c>jobs</c> to a shared consumer, and one for its order if it has any.</summary>
     /// <param name="consumer">Gets the field.</param>
     /// <param name="jobs">Null for an ordered consumer.</param>
     /// <param name="logTime">The time in the log; null if it is unknown, so that the wall clock must do.</param>
@@ -22,19 +22,36 @@ internal static class JobCountsJson
             ["dead"] = jobs.Dead,
             ["oldest_seconds"] = (long)jobs.AgeOfOldest(logTime ?? DateTimeOffset.UtcNow).TotalSeconds,
         };
-        if (jobs.Fifo is not { } fifo)
-            return consumer;
-        consumer["fifo"] = new JsonObject
+        if (jobs.Fifo is { } fifo)
         {
-            ["held_partitions"] = fifo.HeldPartitions,
-            ["held_by"] = new JsonArray([.. fifo.Holders.Select(job => new JsonObject
+            consumer["fifo"] = new JsonObject
             {
-                ["partition"] = job.Partition,
-                ["offset"] = job.Offset,
-                ["attempt"] = job.Attempts,
-                ["behind"] = job.Behind,
-            })]),
-        };
+                ["held_partitions"] = fifo.HeldPartitions,
+                ["held_by"] = new JsonArray([.. fifo.Holders.Select(JsonOf)]),
+            };
+        }
+        if (jobs.ByKey is { } byKey)
+        {
+            consumer["order_by_key"] = new JsonObject
+            {
+                ["held_keys"] = byKey.HeldKeys,
+                ["held_by"] = new JsonArray([.. byKey.Holders.Select(JsonOf)]),
+            };
+        }
         return consumer;
+    }
+
+    private static JsonObject JsonOf(HoldingJob job)
+    {
+        var json = new JsonObject
+        {
+            ["partition"] = job.Partition,
+            ["offset"] = job.Offset,
+            ["attempt"] = job.Attempts,
+            ["behind"] = job.Behind,
+        };
+        if (job.Key.Length > 0)
+            json["key"] = job.Key;
+        return json;
     }
 }

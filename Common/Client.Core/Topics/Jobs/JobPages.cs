@@ -9,7 +9,7 @@ namespace Chorus.Common.Client;
 internal sealed class JobPages(TopicRequests requests)
 {
     private const int KeptBytesMax = 8 << 20;
-    private const int KeptPagesMax = 512;
+    private const int KeptPagesMax = 4_096;
     private const int PageBytesMax = 256 << 10;
     private const int MessageOverheadBytes = 64;
     private const int FetchesMax = 3;
@@ -24,22 +24,27 @@ internal sealed class JobPages(TopicRequests requests)
         Comparer<StoredMessage>.Create(static (one, other) => one.Offset.CompareTo(other.Offset));
 
     private readonly Lock _lock = new();
-    private readonly List<Page> _pages = [];
+
+    // Both have the oldest page first. Invariant: no lane is without pages.
+    private readonly Queue<Page> _pages = [];
+    private readonly Dictionary<Lane, List<Page>> _byLane = [];
     private long _bytes;
 
     /// <summary>The message of a job; null if it is no longer kept.</summary>
     /// <param name="name">The name of its topic.</param>
+    /// <param name="consumer">The name of its queue.</param>
     /// <param name="topic">The result of the step that has named the job.</param>
     /// <param name="job">The job.</param>
     /// <param name="cancellation">Ends the wait.</param>
     /// <exception cref="ChorusClientException">No server has delivered it.</exception>
     public async ValueTask<StoredMessage?> ReadAsync(
-        string name, TopicResult topic, TakenJob job, CancellationToken cancellation)
+        string name, string consumer, TopicResult topic, TakenJob job, CancellationToken cancellation)
     {
         JobReceipt place = job.Receipt;
-        if (Find(name, topic.TopicId, place) is { } kept)
+        var lane = new Lane(name, consumer, place.Partition);
+        if (Find(lane, topic.TopicId, (long)place.Offset) is { } kept)
             return kept;
-        long shareBytes = Math.Min(PageBytesMax, KeptBytesMax / 2 / topic.Partitions);
+        long shareBytes = ShareBytesOf(topic);
         // The neighbours of a retry are mostly finished, so it gets only its own batch.
         long pageBytes = job.Attempt > 1 && !topic.Fifo ? 1 : shareBytes;
         var fetch = new TopicFetch
@@ -71,7 +76,7 @@ internal sealed class JobPages(TopicRequests requests)
                 return null;
             if (messages.Count == 0)
                 continue;
-            var page = new Page(name, messages, reader.PageBytes + (messages.Count * MessageOverheadBytes));
+            var page = new Page(lane, messages, reader.PageBytes + (messages.Count * MessageOverheadBytes));
             Keep(topic.Fifo && page.Bytes > shareBytes ? Shorten(page, shareBytes) : page);
             return messages[0];
         }
@@ -92,20 +97,30 @@ internal sealed class JobPages(TopicRequests requests)
             if (bytes >= bytesMax)
                 break;
         }
-        return new Page(page.Topic, first, bytes);
+        return new Page(page.Lane, first, bytes);
     }
 
-    private StoredMessage? Find(string name, ulong topicId, JobReceipt place)
+    // Half of the cache is divided among the partitions of all queues that use it, since each page must stay until its
+    // partition has had its next turns.
+    private long ShareBytesOf(TopicResult topic)
+    {
+        lock (_lock)
+            return Math.Min(PageBytesMax, KeptBytesMax / 2 / Math.Max(topic.Partitions, _byLane.Count));
+    }
+
+    private StoredMessage? Find(Lane lane, ulong topicId, long offset)
     {
         lock (_lock)
         {
-            for (int i = _pages.Count - 1; i >= 0; i--)
+            if (!_byLane.TryGetValue(lane, out List<Page>? pages))
+                return null;
+            for (int i = pages.Count - 1; i >= 0; i--)
             {
-                List<StoredMessage> messages = _pages[i].Messages;
+                List<StoredMessage> messages = pages[i].Messages;
                 StoredMessage first = messages[0];
-                if (first.Partition != place.Partition || first.TopicId != topicId || _pages[i].Topic != name)
+                if (first.TopicId != topicId || offset < first.Offset || offset > messages[^1].Offset)
                     continue;
-                int at = messages.BinarySearch(first with { Offset = (long)place.Offset }, ByOffset);
+                int at = messages.BinarySearch(first with { Offset = offset }, ByOffset);
                 if (at >= 0)
                     return messages[at];
             }
@@ -117,15 +132,23 @@ internal sealed class JobPages(TopicRequests requests)
     {
         lock (_lock)
         {
-            _pages.Add(page);
+            _pages.Enqueue(page);
+            _byLane.TryAdd(page.Lane, []);
+            _byLane[page.Lane].Add(page);
             _bytes += page.Bytes;
             while (_pages.Count > KeptPagesMax || (_bytes > KeptBytesMax && _pages.Count > 1))
             {
-                _bytes -= _pages[0].Bytes;
-                _pages.RemoveAt(0);
+                Page oldest = _pages.Dequeue();
+                _bytes -= oldest.Bytes;
+                _byLane[oldest.Lane].RemoveAt(0);
+                if (_byLane[oldest.Lane].Count == 0)
+                    _byLane.Remove(oldest.Lane);
             }
         }
     }
 
-    private sealed record Page(string Topic, List<StoredMessage> Messages, int Bytes);
+    // Queues of one topic stand at different offsets, so each needs pages of its own.
+    private readonly record struct Lane(string Topic, string Consumer, uint Partition);
+
+    private sealed record Page(Lane Lane, List<StoredMessage> Messages, int Bytes);
 }

@@ -214,7 +214,8 @@ internal sealed class JobRunner
         ChorusClientException? outage = null;
         try
         {
-            if (await _pages.ReadAsync(_options.Topic, job.Topic, job.Taken, job.Lost).ConfigureAwait(false)
+            if (await _pages.ReadAsync(_options.Topic, _options.Consumer, job.Topic, job.Taken, job.Lost)
+                .ConfigureAwait(false)
                 is { } message)
                 Start(() => GuardAsync(job, () => RunAsync(message, job)));
             else

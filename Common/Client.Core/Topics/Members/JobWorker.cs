@@ -124,7 +124,7 @@ internal sealed class JobWorker
 
     /// <summary>The queue decides, and not the option: its order also binds the workers that have not asked for it.
     /// </summary>
-    internal RetrySchedule RetriesOf(TopicResult take) => take.Fifo ? _retriesInOrder : _retries;
+    internal RetrySchedule RetriesOf(TopicResult take) => take.Order() == JobOrder.None ? _retries : _retriesInOrder;
 
     internal bool TryBegin(HeldJob job)
     {
@@ -167,7 +167,7 @@ internal sealed class JobWorker
         int count = Math.Min(FreePlaces + freedPlaces, JobRules.CountMax);
         if (IsLeaving || count == 0)
             return null;
-        TopicStep take = Requests.StepOf(Options.Fifo ? Kind.TakeFifo : Kind.Take, topicId: 0);
+        TopicStep take = Requests.StepOf(Options.Order.TakeKind(), topicId: 0);
         take.Count = (uint)count;
         take.LeaseMs = (uint)Options.Lease.TotalMilliseconds;
         take.TakesSuspect = !_hasSuspect;
@@ -187,8 +187,8 @@ internal sealed class JobWorker
             _hasSuspect = result?.Jobs.Any(job => job.Suspect) ?? false;
         if (result is null)
             return;
-        if (Options.Fifo && !result.Fifo)
-            Fail(new TopicException(TopicError.WrongKind, JobRules.NotFifoText(Options.Topic, Options.Consumer)));
+        if (!Options.Order.Accepts(result.Order()))
+            Fail(new TopicException(TopicError.WrongKind, Options.Order.RefusalText(Options.Topic, Options.Consumer)));
         _hasJobs = result.HasMore;
         if (result.Jobs.Count == 0)
             return;
@@ -317,7 +317,7 @@ internal sealed class JobWorker
                 TopicError.NoConsumer, $"consumer {Options.Consumer} of topic {Options.Topic} was deleted"));
             return;
         }
-        TopicStep share = Requests.StepOf(Options.Fifo ? Kind.ShareFifo : Kind.Share, topicId: 0);
+        TopicStep share = Requests.StepOf(Options.Order.ShareKind(), topicId: 0);
         if (_beginsAtEnd)
             share.Offset = ulong.MaxValue;
         _isWaiting = true;
@@ -370,7 +370,7 @@ internal sealed class JobWorker
         // Without the consumer, a take finds out why: it is missing or ordered, or the server is too old.
         _hasJobs |= page.HasJobs || !page.HasHasJobs;
         // A take also decides whether the queue keeps order, because this replica may be behind.
-        _hasJobs |= Options.Fifo && !page.Fifo;
+        _hasJobs |= !Options.Order.Accepts(page.Order());
         EndWait(pauseMs: 0);
     }
 

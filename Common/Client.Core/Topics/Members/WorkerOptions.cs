@@ -1,3 +1,5 @@
+using Chorus.Common.Protocol;
+
 namespace Chorus.Common.Client;
 
 /// <summary>How one process works for a shared consumer.</summary>
@@ -19,8 +21,8 @@ internal sealed record WorkerOptions(string Topic, string Consumer)
     /// <summary>How many jobs it holds at a time.</summary>
     public int Concurrency { get; init; } = 1;
 
-    /// <summary>Whether it works only on a FIFO queue, and creates a missing consumer as one.</summary>
-    public bool Fifo { get; init; }
+    /// <summary>The order that its queue must have, and with which it creates a missing one. None accepts any.</summary>
+    public JobOrder Order { get; init; }
 
     /// <summary>After this many attempts a job is a dead letter. For null, see <see cref="RetrySchedule"/>.</summary>
     public int? Tries { get; init; }

@@ -21,12 +21,18 @@ public sealed record HostedConsumerOptions
     /// </summary>
     public bool Fifo { get; init; }
 
+    /// <summary>
+    /// With <see cref="Shared"/>: the work queue runs one job of each key at a time, the oldest first, and other keys
+    /// go on. It is created that way, and the consumer fails if an existing queue has another order or none.
+    /// </summary>
+    public bool OrderByKey { get; init; }
+
     /// <summary>How many messages of a shared consumer this process handles at once, up to 1,024. Default 8.</summary>
     public int? Concurrency { get; init; }
 
     /// <summary>
     /// How often the handler may fail before the message becomes a dead letter. By default an ordered consumer and a
-    /// FIFO queue retry until the handler throws <see cref="RejectMessageException"/>, and other queues try 5 times.
+    /// queue with order retry until the handler throws <see cref="RejectMessageException"/>. Other queues try 5 times.
     /// </summary>
     public int? Tries { get; init; }
 
@@ -71,6 +77,10 @@ public sealed record HostedConsumerOptions
             throw new ArgumentException("IncludesHistory needs Shared = false, because only replicas keep jobs");
         if (Fifo && !Shared)
             throw new ArgumentException("Fifo needs Shared = true, because it is a setting of a work queue");
+        if (OrderByKey && !Shared)
+            throw new ArgumentException("OrderByKey needs Shared = true, because it is a setting of a work queue");
+        if (OrderByKey && Fifo)
+            throw new ArgumentException("a queue has one order; set only one of OrderByKey and Fifo");
         if (Concurrency is not null && !Shared)
             throw new ArgumentException("Concurrency needs Shared = true, because it gives up the order");
         ArgumentOutOfRangeException.ThrowIfLessThan(Concurrency ?? 1, 1, nameof(Concurrency));

@@ -1,3 +1,5 @@
+using Chorus.Common.Protocol;
+
 namespace Chorus.Common.Client;
 
 /// <summary>The right to handle and commit one message: the ownership of its partition, or a job's lease.</summary>
@@ -41,7 +43,7 @@ internal sealed class JobClaim(HeldJob job) : IMessageClaim
 {
     public CancellationToken Aborted => job.Lost;
 
-    public bool KeepsOrder => job.Topic.Fifo;
+    public bool KeepsOrder => job.Topic.Order() != JobOrder.None;
 
     public bool TryBegin() => job.TryBegin();
 

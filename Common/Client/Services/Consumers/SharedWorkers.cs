@@ -1,3 +1,5 @@
+using Chorus.Common.Protocol;
+
 namespace Chorus.Common.Client;
 
 /// <summary>Runs the jobs of a hosted consumer that is shared, and reports its health.</summary>
@@ -15,7 +17,7 @@ internal sealed class SharedWorkers : IConsumerWorkers, IJobHandler
         var worker = new WorkerOptions(context.Topic.Name, context.Name)
         {
             Concurrency = options.Concurrency ?? HostedConsumerOptions.DefaultConcurrency,
-            Fifo = options.Fifo,
+            Order = JobOrders.Of(options.Fifo, options.OrderByKey),
             Tries = options.Tries,
             RetryDelay = options.RetryDelay,
             RetryFor = options.RetryFor,

@@ -84,7 +84,7 @@ internal sealed class DoorQueue(HttpContext context, TopicRequests requests, Job
 
     /// <summary>The message of a job; null if an operator has trimmed it.</summary>
     public ValueTask<StoredMessage?> ReadAsync(TopicResult topic, TakenJob job) =>
-        pages.ReadAsync(Topic, topic, job, CancellationToken.None);
+        pages.ReadAsync(Topic, Consumer, topic, job, CancellationToken.None);
 
     /// <summary>Makes a job a dead letter, in one record with its acknowledgement.</summary>
     public async Task<JobOutcome> GiveUpAsync(PostedReceipt receipt, StoredMessage message, string cause, long attempts)

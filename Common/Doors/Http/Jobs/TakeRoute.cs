@@ -7,7 +7,6 @@ using Chorus.Web;
 using Microsoft.AspNetCore.Http;
 using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
 using JobAction = Chorus.Common.Protocol.JobReceipt.Types.Action;
-using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
 
 namespace Chorus.Doors;
@@ -37,6 +36,8 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
 
     private static readonly TimeSpan WaitMax = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan LaggingPause = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan KeysWaitMax = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan KeysPause = TimeSpan.FromMilliseconds(2);
     private static readonly TimeSpan CreationPause = TimeSpan.FromMilliseconds(500);
 
     private readonly RefundDelays _refunds = new();
@@ -44,7 +45,8 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
     public async Task AnswerAsync(HttpContext context)
     {
         var queue = new DoorQueue(context, requests, pages);
-        TopicRequest.AllowOnly(context, "limit", "wait", "lease", "tries", "retry_for", "dead_letters", "fifo");
+        TopicRequest.AllowOnly(
+            context, "limit", "wait", "lease", "tries", "retry_for", "dead_letters", "fifo", "order_by_key");
         byte[] body = await KeyRequest.BodyOfAsync(context, guard.Budget).ConfigureAwait(false);
         if (JsonFields.TryParse(body) is not { ValueKind: JsonValueKind.Object } json || json.GetPropertyCount() > 0)
             throw JsonFields.Invalid("a take has no body; put its settings into the URL, as in take?limit=10");
@@ -56,7 +58,7 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
             JobTimes.Parse("retry_for", query["retry_for"].FirstOrDefault(), default, RetrySchedule.SpanMax) ?? default;
         string deadLetters = query["dead_letters"].FirstOrDefault() ?? "";
         queue.CheckDeadLetters(deadLetters);
-        TopicStep take = queue.StepOf(context.Request.IsOn("fifo") ? Kind.TakeFifo : Kind.Take);
+        TopicStep take = queue.StepOf(OrderOf(context.Request).TakeKind());
         take.Count = (uint)(TopicRequest.IntegerOf(context, "limit", 1, JobRules.CountMax) ?? 1);
         take.LeaseMs = (uint)lease.TotalMilliseconds;
         take.TakesSuspect = !HoldsSuspect(context.Request);
@@ -91,8 +93,12 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
                 $"{BytesHeader} must be a number of bytes", "Send a whole number, or leave the header out"));
     }
 
-    private static ProblemException NotFifo(DoorQueue queue) =>
-        new(TopicProblems.Of(Failure.WrongKind, JobRules.NotFifoText(queue.Topic, queue.Consumer)));
+    private static JobOrder OrderOf(HttpRequest request) => request.IsOn("fifo") && request.IsOn("order_by_key")
+        ? throw new ProblemException(Problem.BadRequest("a queue has one order", "Pass either order_by_key or fifo"))
+        : JobOrders.Of(request.IsOn("fifo"), request.IsOn("order_by_key"));
+
+    private static ProblemException OtherOrder(DoorQueue queue, JobOrder asked) =>
+        new(TopicProblems.Of(Failure.WrongKind, asked.RefusalText(queue.Topic, queue.Consumer)));
 
     private static byte[] JsonOf(DoorQueue queue, List<Job> jobs) => KeyJson.Make(json =>
     {
@@ -127,7 +133,8 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
     // Jobs that have had their tries become dead letters here. Those that cannot be delivered are given back.
     private async Task<List<Job>> PrepareAsync(DoorQueue queue, TopicResult taken, TakeRequest request)
     {
-        var retries = new RetrySchedule(request.Tries, WorkerOptions.DefaultRetryDelay, request.RetryFor, taken.Fifo);
+        bool keepsOrder = taken.Order() != JobOrder.None;
+        var retries = new RetrySchedule(request.Tries, WorkerOptions.DefaultRetryDelay, request.RetryFor, keepsOrder);
         var settings = new TakeSettings(retries.Tries, request.Step.LeaseMs, request.DeadLetters, request.RetryFor);
         List<Job> jobs = [];
         List<JobReceipt> back = [];
@@ -237,7 +244,7 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
                 queue.SeenIn = answer.TopicId;
             bool isBehind = answer.State != PageState.Ok || answer.Lagging;
             // A take decides whether the queue keeps order, because this replica may be behind.
-            bool mayBeRefused = take.Kind == Kind.TakeFifo && !answer.Fifo;
+            bool mayBeRefused = !take.Kind.Order().Accepts(answer.Order());
             bool mayHaveJobs = answer.HasJobs || !answer.HasHasJobs || mayBeRefused;
             if (isBehind || !(mayHaveJobs || isCurrent))
             {
@@ -253,14 +260,19 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
             if (mayHaveJobs || isBehind)
             {
                 TopicResult taken = await LeaseAsync(queue, take).ConfigureAwait(false);
-                if (take.Kind == Kind.TakeFifo && !taken.Fifo)
-                    throw NotFifo(queue);
+                if (!take.Kind.Order().Accepts(taken.Order()))
+                    throw OtherOrder(queue, take.Kind.Order());
                 if (await PrepareAsync(queue, taken, request).ConfigureAwait(false) is { Count: > 0 } jobs)
                     return jobs;
                 if (taken.Jobs.Count > 0 && (Left() > TimeSpan.Zero || ++lateTakes < LateTakesMax))
                     continue;
+                // The take may have created the queue, which has not read any keys then.
+                answer.AwaitsKeys |= taken.ByKey;
             }
-            if (Left() <= TimeSpan.Zero)
+            // Whoever has just published a job expects to get it, even from a take that does not wait.
+            if (Left() <= TimeSpan.Zero && answer.AwaitsKeys && Stopwatch.GetElapsedTime(start) < KeysWaitMax)
+                await Task.Delay(KeysPause, stop).ConfigureAwait(false);
+            else if (Left() <= TimeSpan.Zero)
                 return [];
             if (isBehind)
                 await Task.Delay(LaggingPause, stop).ConfigureAwait(false);
@@ -314,7 +326,7 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
                 Cure = "Stop this worker: another take creates the consumer anew, which runs finished jobs again",
             });
         }
-        TopicStep share = queue.StepOf(take.Kind == Kind.TakeFifo ? Kind.ShareFifo : Kind.Share);
+        TopicStep share = queue.StepOf(take.Kind.Order().ShareKind());
         await TopicRoutes.ApplyAsync(requests, share).ConfigureAwait(false);
         return (await TopicRoutes.ApplyAsync(requests, take).ConfigureAwait(false))[0];
     }

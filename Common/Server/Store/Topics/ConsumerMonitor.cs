@@ -11,13 +11,14 @@ namespace Chorus.Common.Store;
 /// Notices the consumers that make no progress, logs the limits that they reach and the messages that they lose, and
 /// describes them for the status. Needs the lock of the state.
 /// </summary>
-internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock clock, ILogger logger)
+internal sealed class ConsumerMonitor(
+    TopicState state, LookAheadLimit lookAhead, NodeId node, IClock clock, ILogger logger)
 {
     private const long SecondMicros = 1_000_000;
     private const long LookMicros = 2 * SecondMicros;
     private const long RemindMicros = 600 * SecondMicros;
 
-    // Of the jobs that hold up the partitions of a FIFO queue, the status names this many.
+    // Of the jobs that hold up the partitions or the keys of a queue, the status names this many.
     private const int HoldersMax = 3;
 
     private readonly Dictionary<Consumer, Observation> _observed = [];
@@ -78,7 +79,7 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
             yield return full;
         foreach (JobQueue queue in topic.Queues)
         {
-            if (ConsumerLimits.OfOpenJobs(queue) is { } trouble)
+            if ((ConsumerLimits.OfOpenJobs(queue) ?? lookAhead.TroubleOf(queue)) is { } trouble)
                 yield return (topic.Consumers[queue.Name], trouble);
         }
     }
@@ -86,7 +87,7 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
     private static JobCounts? CountsOf(JobQueue? queue)
     {
         JobCounts? counts = queue?.Describe();
-        while (counts?.Fifo?.Holders is { Count: > HoldersMax } holders)
+        while ((counts?.Fifo?.Holders ?? counts?.ByKey?.Holders) is { Count: > HoldersMax } holders)
             holders.RemoveAt(holders.Count - 1);
         return counts;
     }
@@ -143,6 +144,7 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         else if (consumer.Queue is { } queue)
         {
             seen.UseStalls(1)[0].Note(consumer.FinishedCount, !isPaused && queue.WaitingCount > 0, now);
+            seen.NoteKeyHolder(isPaused ? null : queue.Keys?.OldestHolder, now);
         }
         else
         {
@@ -202,10 +204,17 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
             if (stalls.Length > 1)
                 progress.StalledPartition = (uint)partition;
             ConsumerPosition position = consumer.Info.Positions[partition];
-            if (consumer.Queue is { IsFifo: true } && position.OpenJobs > 0)
+            if (consumer.Queue is { IsFifo: true } fifo && fifo.Find(position.Partition, position.Offset) is not null)
                 progress.StalledJob = position.Offset;
         }
         AddHolder(progress, consumer, stalls);
+        if (_observed.GetValueOrDefault(consumer) is { KeyHolder: { } holder } seen
+            && holder == consumer.Queue?.Keys?.OldestHolder)
+        {
+            progress.Holder = new JobPlace { Partition = holder.Info.Partition, Offset = holder.Info.Offset };
+            progress.HeldSeconds = (uint)((clock.MonotonicMicros - seen.KeyHeldSinceMicros) / SecondMicros);
+            progress.HeldKey = holder.Info.KeyLabel;
+        }
         if (consumer.Queue?.Undelivered.MinBy(job => (job.Info.Offset, job.Info.Partition)) is { Info: var first })
         {
             progress.Undelivered = (uint)consumer.Queue.Undelivered.Count;
@@ -256,6 +265,18 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         public ulong LoggedLost { get; set; }
 
         public long LossQuietUntilMicros { get; set; } = long.MinValue;
+
+        /// <summary>See <see cref="KeyOrder.OldestHolder"/>.</summary>
+        public Job? KeyHolder { get; private set; }
+
+        public long KeyHeldSinceMicros { get; private set; }
+
+        public void NoteKeyHolder(Job? holder, long nowMicros)
+        {
+            if (holder != KeyHolder)
+                KeyHeldSinceMicros = nowMicros;
+            KeyHolder = holder;
+        }
 
         /// <summary>Begins anew if their number has changed.</summary>
         public Stall[] UseStalls(int count)

@@ -11,7 +11,7 @@ namespace Chorus.Common.Store;
 /// many as there are jobs for, those first that have waited longest. Needs the lock of the state.
 /// </summary>
 internal sealed class JobWaits(
-    TopicState state, Responder responder, int requestsMax, Func<bool> isLagging, IClock clock)
+    TopicState state, LookAheadLimit lookAhead, Responder responder, int requestsMax, Func<bool> isLagging, IClock clock)
 {
     private const long LookMicros = 20_000;
 
@@ -73,11 +73,13 @@ internal sealed class JobWaits(
         }
     }
 
-    private static string HindranceOf(JobQueue? queue) => queue switch
+    private string HindranceOf(JobQueue? queue) => queue switch
     {
         null => "",
         { IsPaused: true } => JobRules.PausedText(queue.Topic.Name, queue.Name),
-        _ => ConsumerLimits.OfOpenJobs(queue) is { } trouble ? $"{trouble.Text}. {trouble.Cure}" : "",
+        _ => (ConsumerLimits.OfOpenJobs(queue) ?? lookAhead.TroubleOf(queue)) is { } trouble
+            ? $"{trouble.Text}. {trouble.Cure}"
+            : "",
     };
 
     private JobQueue? Find((string Topic, string Consumer) key) =>
@@ -142,6 +144,8 @@ internal sealed class JobWaits(
         HasJobs = hasJobs,
         Hindrance = HindranceOf(idle),
         Fifo = idle is { IsFifo: true },
+        ByKey = idle is { Order: JobOrder.Key },
+        AwaitsKeys = idle is { AwaitsKeys: true },
     });
 
     // The time of the request is not measured: waiting is what the worker asked for.

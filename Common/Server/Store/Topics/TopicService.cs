@@ -45,6 +45,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
     private readonly IndexKeeper? _indexKeeper;
     private readonly CommitNotices _notices;
     private readonly JobWaits _jobWaits;
+    private readonly KeyReader _keys;
     private readonly ConsumerMonitor _consumers;
     private readonly IStateSize? _size;
     private readonly ShardMachine? _shards;
@@ -115,9 +116,11 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         _notices = new CommitNotices(node, clock);
         _store.Appended += (_, _) => _notices.NoteAppend();
         Transactions = new TransactionAdmission(replica, state, _store);
-        _jobWaits = new JobWaits(state, _responder, options.OutstandingRequestsMax, IsLagging, clock);
+        _keys = new KeyReader(replica, port, state, _store, _disk, Cleaner.Route);
+        _jobWaits = new JobWaits(state, _keys.Limit, _responder, options.OutstandingRequestsMax, IsLagging, clock);
         state.QueuesChanged = _jobWaits.Note;
-        _consumers = new ConsumerMonitor(state, options.Id, clock, logger);
+        state.QueuesChanged += _keys.Note;
+        _consumers = new ConsumerMonitor(state, _keys.Limit, options.Id, clock, logger);
     }
 
     /// <summary>Answers fetches, also those of the other threads of this process.</summary>
@@ -268,6 +271,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
             _freshness.Ask();
             Cleaner.Work();
             Timers.Work();
+            _keys.Work();
         }
     }
 
@@ -296,7 +300,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
     {
         lock (_state.Lock)
         {
-            bool isShort = _store.IsShortOfSpace;
+            bool isShort = _store.IsShortOfSpace && !MayUseReserve(new StoreCommand(command));
             if (!isShort && FindTooLarge(new StoreCommand(command)) is { } topic)
             {
                 RefuseForHeadroom(target, topic);
@@ -379,7 +383,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
             _indexKeeper?.Work();
             _store.IndexBytes = _indexKeeper?.ReclaimableBytes ?? 0;
             _store.Work(LogIndex.Min(StoredCommit, _node.DurableIndex), applied);
-            HasWork = Reads.HasWork || _disk.HasResult || _freshness.HasWork || Cleaner.HasWork;
+            HasWork = Reads.HasWork || _disk.HasResult || _freshness.HasWork || Cleaner.HasWork || _keys.HasWork;
             HasWork |= _notices.Work();
             return worked;
         }
@@ -440,6 +444,24 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
     private bool MayReplayInMemory() => _store.IsDiskFull && _applied < _commitAtStart
         && (_options.MemoryQuotaBytes == 0
             || _store.Cache.UnwrittenBytes + (_size?.UsedBytes ?? 0) < _options.MemoryQuotaBytes);
+
+    // A job that cannot become a dead letter holds up its partition or its key, and keeps retention from making room.
+    // So its letter may use half of the reserve, as compaction does.
+    private bool MayUseReserve(in StoreCommand command)
+    {
+        if (!_store.HasFree(_port.ReserveBytes / 2) || command.ReadTopicSteps()?.Steps is not { } steps)
+            return false;
+        return steps.Where(step => step.Kind.IsPublish() || step.Kind.IsAppend())
+            .All(publish => steps.Any(step => GivesUpTo(step, publish.Topic)));
+    }
+
+    private bool GivesUpTo(TopicStep step, string letters) => step.Kind switch
+    {
+        TopicStep.Types.Kind.Settle => step.DeadLetters == letters,
+        TopicStep.Types.Kind.Commit =>
+            _state.Find(letters)?.Consumers.ContainsKey(JobRules.ReplayerOf(step.Topic, step.Consumer)) == true,
+        _ => false,
+    };
 
     // The first topic of a command that gets messages, and must leave the rest of the disk to others.
     private Topic? FindTooLarge(in StoreCommand command)

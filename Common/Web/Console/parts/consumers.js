@@ -15,7 +15,10 @@ const KINDS = { ordered: "Ordered", shared: "Work queue", kafka: "Kafka group", 
 /** A Kafka group's id may have characters that the name of its consumer only stands for. */
 export const labelOf = (consumer) => consumer.group ?? consumer.consumer;
 
-export const kindOf = (consumer) => (consumer.fifo ? "FIFO queue" : KINDS[consumer.kind]);
+/** Undefined unless it is a work queue with order. */
+export const orderOf = ({ fifo, order_by_key: byKey }) => (fifo && "FIFO queue") ?? (byKey && "queue in key order");
+
+export const kindOf = (consumer) => orderOf(consumer) ?? KINDS[consumer.kind];
 
 /** Internal consumers record which dead letters were replayed, so their lag is not a backlog. */
 export const isOrdinary = (consumer) => consumer.kind !== "internal";
@@ -33,8 +36,9 @@ export function nameCell(view, consumer) {
   return [name, badges.map((one) => [" ", one]), h("small", null, consumer.topic)];
 }
 
-/** Null unless a job holds up a partition of a FIFO queue. */
-export function heldBadge({ fifo }) {
+/** Null unless a job holds up a partition or a key of a queue. */
+export function heldBadge({ fifo, order_by_key: byKey }) {
+  if (byKey?.held_keys > 0) return badge(`${count(byKey.held_keys, "key")} held up`, "warn");
   return fifo?.held_partitions > 0 ? badge(`${count(fifo.held_partitions, "partition")} held up`, "warn") : null;
 }
 

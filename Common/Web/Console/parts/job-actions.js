@@ -3,7 +3,7 @@
 import { change, consumerPath, get, mayChange, reloadTopic, sameTopic } from "../lib/api.js";
 import { update } from "../lib/dom.js";
 import { count, sentence } from "../lib/format.js";
-import { isOrdinary } from "./consumers.js";
+import { isOrdinary, orderOf } from "./consumers.js";
 import { ask } from "./dialog.js";
 import { button, problemBox, toast } from "./page.js";
 
@@ -133,7 +133,9 @@ export class JobActions {
       preview: async (_, signal) => {
         const { consumers } = await reloadTopic(topic, id, signal);
         const source = this.deadLetters ? ` from ${this.deadLetters}` : "";
-        const text = consumers.some((one) => isOrdinary(one) && one.consumer !== consumer)
+        const hasOthers = consumers.some((one) => isOrdinary(one) && one.consumer !== consumer);
+        const reopens = hasOthers || orderOf(this.consumer);
+        const text = reopens
           ? `This gives ${what} back to ${consumer} alone. If that is not possible, you are asked again.`
           : `This publishes ${what}${source} to ${topic} again.`;
         return { text };

@@ -22,6 +22,7 @@ export function show(page) {
       page.root,
       heading(labelOf(consumer), { above: above(), badges, actions: actionsOf(page, consumer, refresh) }),
       h("div", { class: "charts" }, trend.lagChart(consumer), trend.finishedChart("Consumed")),
+      consumer.order_by_key?.held_keys > 0 && heldKeysCard(consumer),
       partitionsCard(consumer),
       !consumer.jobs && membersCard(consumer),
     );
@@ -38,6 +39,22 @@ function actionsOf(page, consumer, refresh) {
       button("Delete", () => deleteConsumer(page, consumer)),
     ],
   ];
+}
+
+function heldKeysCard({ topic, consumer, order_by_key: { held_keys: total, held_by: rows } }) {
+  const jobOf = (job) => link(addressOf(["jobs", topic, consumer]), `Job ${job.offset}`);
+  const columns = [
+    { title: "Key", kind: "key-cell grow", cell: (job) => job.key },
+    { title: "Held up by", cell: jobOf },
+    { title: "Partition", kind: "number minor", cell: (job) => whole(job.partition) },
+    { title: "Attempts", kind: "number minor", cell: (job) => whole(job.attempt) },
+    { title: "Jobs behind", kind: "number", cell: (job) => whole(job.behind) },
+  ];
+  return card(
+    "Keys that are held up",
+    total > rows.length && h("p", { class: "hint" }, `The ${rows.length} of ${whole(total)} with most jobs behind.`),
+    table({ label: "Keys that are held up", columns, rows, keyOf: (job) => `${job.partition}/${job.offset}` }),
+  );
 }
 
 function partitionsCard({ topic, consumer, partitions, fifo }) {

@@ -7,7 +7,7 @@ import { h, update } from "../lib/dom.js";
 import { count, relative, whole } from "../lib/format.js";
 import { PREVIEW_BYTES } from "../lib/scan.js";
 import { pauseButton } from "../parts/consumer-actions.js";
-import { deadOf, heldBadge, keyOf, labelOf, Trend, topicLink } from "../parts/consumers.js";
+import { deadOf, heldBadge, keyOf, labelOf, orderOf, Trend, topicLink } from "../parts/consumers.js";
 import { openPanel } from "../parts/dialog.js";
 import { JobActions } from "../parts/job-actions.js";
 import { badge, empty, facts, heading, link, poll, soft, tabs, toast } from "../parts/page.js";
@@ -128,7 +128,7 @@ class JobsView {
       h("a", { class: "button", href: addressOf(["consumers", this.topic, this.name]) }, "Offsets"),
       this.#mayChange && pauseButton(page, consumer, this.refresh),
     ];
-    const kind = consumer.fifo && badge("FIFO queue");
+    const kind = orderOf(consumer) && badge(orderOf(consumer));
     const badges = [kind, consumer.paused && badge("paused", "warn"), heldBadge(consumer)];
     const trend = this.#trend;
     const charts = [trend.lagChart(consumer), trend.finishedChart("Finished"), consumer.jobs && trend.failedChart()];
@@ -157,7 +157,8 @@ class JobsView {
     if (refusal) return empty("Your token may not read the dead letters of this queue.", refusal.detail);
     if (jobs.length === 0) return empty(this.skip > 0 ? "There are no further jobs." : STATES[this.state].none);
     const hasPartitions = this.consumer.partitions.length > 1;
-    const holders = new Map(this.consumer.fifo?.held_by.map((job) => [nameOf(job), job]));
+    const order = this.consumer.fifo ?? this.consumer.order_by_key;
+    const holders = new Map(order?.held_by.map((job) => [nameOf(job), job]));
     const behindOf = (job) => holders.get(nameOf(job))?.behind;
     const linkOf = (job) => [
       rowLink(addressWith({ open: nameOf(job) }), `Job ${job.offset}`, () => this.#open(job)),

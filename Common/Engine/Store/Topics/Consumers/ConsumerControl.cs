@@ -20,7 +20,8 @@ internal readonly struct ConsumerControl(TopicState state, Consumer consumer, To
     {
         (not Kind.Unpause, _) when consumer.Info.Kafka is not null =>
             Fail(Failure.WrongKind, $"{Name} is a Kafka group, whose clients decide what they read; stop them instead"),
-        (Kind.Claim or Kind.Reopen or Kind.EndFifo, null) => Fail(Failure.WrongKind, $"{Name} is an ordered one"),
+        (Kind.Claim or Kind.Reopen or Kind.EndFifo or Kind.EndByKey, null) =>
+            Fail(Failure.WrongKind, $"{Name} is an ordered one"),
         (Kind.Skip or Kind.Mark, not null) => Fail(Failure.WrongKind, $"{Name} is a shared one"),
         (Kind.Retry, _) when !step.HasOffset => null,
         (Kind.Retry or Kind.Claim, { } queue) => CheckJob(queue),
@@ -55,8 +56,9 @@ internal readonly struct ConsumerControl(TopicState state, Consumer consumer, To
                 if (consumer.Queue is not null)
                     state.Unshare(consumer.Topic, consumer);
                 break;
-            case Kind.EndFifo:
-                consumer.Info.Shared.Fifo = false;
+            case Kind.EndFifo or Kind.EndByKey:
+                if (consumer.Queue!.Order == (step.Kind == Kind.EndFifo ? JobOrder.Partition : JobOrder.Key))
+                    consumer.Queue.Order = JobOrder.None;
                 break;
             case Kind.Mark:
                 CrashWatches.Mark(Position, step);
@@ -74,7 +76,7 @@ internal readonly struct ConsumerControl(TopicState state, Consumer consumer, To
         string? obstacle = queue.Find(step.Partition, step.Offset) switch
         {
             null when step.Offset >= Partition.End => "does not exist",
-            null when step.Offset >= Position.Untaken => "has not been handed out yet",
+            null when queue.IsUntaken(step.Partition, step.Offset) => "has not been handed out yet",
             null => "is finished, or a dead letter",
             { Info.State: JobState.Leased } when step.Kind == Kind.Retry => "is running",
             _ => null,
@@ -105,7 +107,7 @@ internal readonly struct ConsumerControl(TopicState state, Consumer consumer, To
         string job = $"job {step.Offset} of partition {step.Partition}";
         if (step.Offset < Partition.First || step.Offset >= Partition.End)
             return Fail(Failure.WrongOffset, $"topic {step.Topic} no longer has the message of {job}");
-        if (step.Offset >= Position.Untaken || queue.Find(step.Partition, step.Offset) is not null)
+        if (queue.IsUntaken(step.Partition, step.Offset) || queue.Find(step.Partition, step.Offset) is not null)
             return Fail(Failure.NoJob, $"{job} is already back in the queue; discard its dead letter");
         if (!queue.HasRoom)
         {

@@ -77,7 +77,7 @@ internal static class ConsumerLimits
             return CureOfDeadLetters(state, holder);
         if (holder.Info.Paused)
             return $"Run Client consumer resume {names}";
-        return position.OpenJobs == 0
+        return holder.Queue?.Find(position.Partition, position.Offset) is null
             ? "Run that consumer, or delete it if it is not used"
             : $"Run Client consumer retry {names} -job {position.Offset} -partition {position.Partition}, or the same "
                 + "with give-up";

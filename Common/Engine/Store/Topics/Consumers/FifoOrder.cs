@@ -30,7 +30,7 @@ internal readonly struct FifoOrder
 
     /// <summary>Whether a partition has a job to hand out now.</summary>
     /// <param name="position">The partition.</param>
-    /// <param name="retry">That job if it is open; null if it is the first untaken message.</param>
+    /// <param name="retry">That job if it is open; null if it was never handed out.</param>
     public bool HasNext(ConsumerPosition position, out Job? retry)
     {
         retry = null;
@@ -38,6 +38,8 @@ internal readonly struct FifoOrder
             return false;
         if (position.OpenJobs == 0)
             return position.Untaken < _queue.Topic.Partitions[position.Partition].End;
+        if (_queue.Waiting.Contains(position.Partition, position.Offset))
+            return !_queue.Leases.IsRunning(position.Partition);
         // In a busy queue all open jobs are running, and a take need not look them up.
         if (!_queue.HasReadyJobs)
             return false;
@@ -48,23 +50,29 @@ internal readonly struct FifoOrder
         return !_queue.Leases.IsRunning(position.Partition);
     }
 
+    /// <summary>
+    /// Whether the next job of a partition counts against the limit of open jobs. A waiting message that order by key
+    /// has left does not: the jobs behind it may be the ones that fill that limit.
+    /// </summary>
+    public static bool NeedsRoom(ConsumerPosition position) => position.OpenJobs == 0;
+
     /// <summary>How many jobs takes would get now.</summary>
     /// <param name="withSuspects">Whether suspects count.</param>
     /// <param name="room">How many new jobs may be opened.</param>
     public int CountAvailable(bool withSuspects, int room)
     {
         int newJobs = 0;
-        int retries = 0;
+        int others = 0;
         for (int i = 0; i < _positions.Count; i++)
         {
             if (!HasNext(_positions[i], out Job? retry))
                 continue;
-            if (retry is null)
+            if (NeedsRoom(_positions[i]))
                 newJobs++;
-            else if (withSuspects || !retry.IsSuspect)
-                retries++;
+            else if (withSuspects || retry is not { IsSuspect: true })
+                others++;
         }
-        return retries + Math.Min(newJobs, room);
+        return others + Math.Min(newJobs, Math.Max(0, room));
     }
 
     /// <summary>Names the partitions that are held up, for a query or the status.</summary>

@@ -8,8 +8,8 @@ using JobState = Chorus.Common.Protocol.TopicRecord.Types.Job.Types.State;
 namespace Chorus.Common.KeyValue;
 
 /// <summary>
-/// The jobs of a shared consumer. It stores only the open ones: those that were taken and are not finished. In each
-/// partition, the consumer's offset is the floor, its oldest open or untaken job.
+/// The jobs of a shared consumer. It stores the open ones, which were taken and are not finished, and with order by key
+/// a look-ahead. In each partition, the consumer's offset is the floor, its oldest unfinished job.
 /// </summary>
 internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
 {
@@ -32,6 +32,9 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     // The leased jobs that were handed out before.
     private int _leasedRetries;
 
+    // Null until Keys is asked for, and again after a change that the index does not follow.
+    private KeyOrder? _keys;
+
     public Topic Topic => topic;
 
     /// <summary>The name of the consumer.</summary>
@@ -39,6 +42,12 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
 
     /// <summary>The open jobs, in a fixed order.</summary>
     public IEnumerable<Job> Jobs => _byPartition.Values.SelectMany(jobs => jobs.Values);
+
+    /// <summary>See <see cref="WaitingMessages"/>.</summary>
+    public WaitingMessages Waiting { get; } = new(state, topic, consumer.Info.Name);
+
+    /// <summary>What a snapshot has of it beside its consumer.</summary>
+    public IEnumerable<TopicEntry> Entries => Waiting.Entries.Concat(Jobs);
 
     /// <summary>Those whose last download has failed, in no order. They use no attempts, so they never die.</summary>
     public IReadOnlyCollection<Job> Undelivered => _undelivered;
@@ -68,8 +77,44 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
 
     public bool IsPaused => consumer.Info.Paused;
 
+    /// <summary>The caller of the setter tells the digest.</summary>
+    public JobOrder Order
+    {
+        get => consumer.Info.Shared.Order();
+        set
+        {
+            consumer.Info.Shared.Fifo = value == JobOrder.Partition;
+            consumer.Info.Shared.ByKey = value == JobOrder.Key;
+            if (value != JobOrder.Key)
+                _keys = null;
+        }
+    }
+
     /// <summary>Whether it hands out its jobs by <see cref="FifoOrder"/>.</summary>
     public bool IsFifo => consumer.Info.Shared.Fifo;
+
+    /// <summary>Null unless it has order by key.</summary>
+    public KeyOrder? Keys => consumer.Info.Shared.ByKey ? _keys ??= new KeyOrder(this) : null;
+
+    /// <summary>The messages that it has neither handed out nor looked at.</summary>
+    public long UnreadCount
+    {
+        get
+        {
+            ulong count = 0;
+            for (int i = 0; i < Positions.Count; i++)
+                count += topic.Partitions[i].End - Positions[i].Untaken;
+            return (long)count;
+        }
+    }
+
+    /// <summary>The first boundary before which a message is unread; null if there is none.</summary>
+    public TopicBoundary? UnreadBoundary =>
+        topic.Boundaries.Count == 0 ? null : topic.Boundaries.NextFor([.. Positions.Select(one => one.Untaken)]);
+
+    /// <summary>Whether the leader has yet to read keys that may bring jobs.</summary>
+    public bool AwaitsKeys => Keys is { } keys && !IsPaused
+        && (keys.WithoutHash is not null || (HasRoom && Waiting.Count <= JobRules.LookAhead && UnreadCount > 0));
 
     /// <summary>Which partitions have jobs with a lease.</summary>
     public PartitionLeases Leases { get; } = new();
@@ -82,19 +127,34 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     private RepeatedField<ConsumerPosition> Positions => consumer.Info.Positions;
 
     // How many new jobs may be opened.
-    private int Room => Math.Min(JobRules.OpenJobsMax - OpenCount, JobRules.AllOpenJobsMax - state.JobCount);
+    private int Room =>
+        Math.Max(0, Math.Min(JobRules.OpenJobsMax - OpenCount, JobRules.AllOpenJobsMax - state.JobCount));
+
+    // What a take may hand out, unless this is a FIFO queue.
+    private RetryLines Retries => Keys?.Retries ?? new RetryLines(_ready, _suspects);
+
+    private long NewJobCount => Math.Min(Keys?.OfferedCount ?? CountUntaken(), Room);
+
+    private bool HandsOutNothing => IsPaused || Keys?.WithoutHash is not null;
 
     /// <summary>The oldest job of a partition that is not finished.</summary>
     public ulong FloorOf(Partition partition) => Positions[partition.Number].Offset;
 
+    /// <summary>The first message of a partition that counts in <see cref="UnreadCount"/>.</summary>
+    public ulong UntakenOf(Partition partition) => Positions[partition.Number].Untaken;
+
+    /// <summary>Whether a message is still to be handed out for the first time.</summary>
+    public bool IsUntaken(uint partition, ulong offset) =>
+        offset >= Positions[(int)partition].Untaken || Waiting.Contains(partition, offset);
+
     /// <summary>How many jobs takes would get now.</summary>
     public long CountAvailable(bool withSuspects)
     {
-        if (IsPaused)
+        if (HandsOutNothing)
             return 0;
         if (IsFifo)
             return Fifo.CountAvailable(withSuspects, Room);
-        return _ready.Count + (withSuspects ? _suspects.Count : 0) + Math.Min(CountUntaken(), Room);
+        return Retries.Count(withSuspects) + NewJobCount;
     }
 
     /// <summary>When a WAKE would first change something; <see cref="long.MaxValue"/>: never.</summary>
@@ -105,11 +165,10 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     /// <summary>What would come of a receipt.</summary>
     public JobOutcome Judge(JobReceipt receipt)
     {
-        if (receipt.Epoch != topic.Epoch || receipt.Partition >= Positions.Count
-            || receipt.Offset >= Positions[(int)receipt.Partition].Untaken)
+        if (receipt.Epoch != topic.Epoch || receipt.Partition >= Positions.Count)
             return JobOutcome.LeaseLost;
         if (Find(receipt) is not { } job)
-            return JobOutcome.Settled;
+            return IsUntaken(receipt.Partition, receipt.Offset) ? JobOutcome.LeaseLost : JobOutcome.Settled;
         bool isValid = job.Info.Receipt != 0 && job.Info.Receipt == receipt.Index;
         return isValid ? JobOutcome.Ok : JobOutcome.LeaseLost;
     }
@@ -129,7 +188,8 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     public void Take(TopicStep step, LogIndex index, long timeMicros, TopicResult result)
     {
         result.Fifo = IsFifo;
-        if (IsPaused || (step.Kind == TopicStep.Types.Kind.TakeFifo && !IsFifo))
+        result.ByKey = Order == JobOrder.Key;
+        if (HandsOutNothing || !step.Kind.Order().Accepts(Order))
             return;
         long dueMicros = Deadline(timeMicros, step.LeaseMs);
         if (IsFifo)
@@ -141,25 +201,55 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
 
         // Takes stay with a partition for a moment, so that workers need few pages.
         int partition = (int)TopicConditions.AnyPartition(topic, (ulong)(timeMicros / TickMicros));
-        long newJobs = Math.Min(CountUntaken(), Room);
+        long newJobs = NewJobCount;
         while (result.Jobs.Count < step.Count)
         {
-            Job? retry = (takesSuspect ? _suspects.Min : null) ?? _ready.Min;
+            Job? retry = Retries.Next(takesSuspect);
             if (retry is not null && (newJobs <= 0 || IsTurnOfRetry()))
             {
                 takesSuspect &= !retry.IsSuspect;
+                if (Keys?.SharesKey(retry) == true)
+                    VoidReceipts(Leases.LapsedWith(retry.Info.KeyHash));
                 result.Jobs.Add(HandOut(retry, isRetry: true, index, dueMicros));
                 continue;
             }
             if (newJobs <= 0)
                 break;
-            while (Positions[partition].Untaken >= topic.Partitions[partition].End)
+            while (!HasNewJob(Positions[partition]))
                 partition = (partition + 1) % Positions.Count;
             newJobs--;
             result.Jobs.Add(HandOut(Open(Positions[partition]), isRetry: false, index, dueMicros));
         }
         TakenCount += result.Jobs.Count;
         result.HasMore = CountAvailable(withSuspects: false) > 0;
+    }
+
+    /// <summary>Carries out a NOTE_KEYS. Keys never change, so a late one can only be incomplete or needless.</summary>
+    public void NoteKeys(TopicStep step)
+    {
+        if (Keys is not { } keys)
+            return;
+        foreach (KeyRange range in step.Keys.Where(range => range.Partition < Positions.Count))
+        {
+            ConsumerPosition position = Positions[(int)range.Partition];
+            ulong until = UntilOfLookAhead(position);
+            for (int i = 0; i < range.KeyHashes.Count; i++)
+            {
+                var message = new WaitingMessage(range.From + (ulong)i, range.KeyHashes[i]);
+                if (message.Offset == position.Untaken && message.Offset < until)
+                {
+                    position.Untaken++;
+                    position.OpenJobs++;
+                    Waiting.Add(range.Partition, message);
+                    keys.Add(range.Partition, message);
+                }
+                else if (Find(range.Partition, message.Offset) is { } job)
+                {
+                    NoteKey(job, message.KeyHash, range);
+                }
+            }
+        }
+        state.Digest.Change(consumer);
     }
 
     /// <summary>Carries out a CLAIM.</summary>
@@ -248,7 +338,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
             if (!job.Info.Excused)
             {
                 job.Info.Lapses++;
-                if (IsFifo && state.Rules.FifoJobsCountCrashes)
+                if (Order != JobOrder.None && state.Rules.FifoJobsCountCrashes)
                     job.Info.Crashes++;
                 FailedCount++;
                 KeepError(job, JobErrors.Lapsed);
@@ -317,6 +407,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         Dead = CountDeadLetters(),
         OldestMicros = topic.Partitions.Min(partition => partition.PublishedMicros(FloorOf(partition))) ?? 0,
         Fifo = IsFifo ? Fifo.Describe() : null,
+        ByKey = Keys?.Describe(),
     };
 
     private static TopicRecord.Types.Job Listed(Job job, ByteString error) =>
@@ -335,6 +426,30 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         return Math.Min(LapseDelayMsMin << doublings, LapseDelayMsMax);
     }
 
+    // A key's messages must enter the look-ahead in their order, so none enters from behind a boundary while one before
+    // it is unread. A key that is held up then holds up no other across the boundary either.
+    private ulong UntilOfLookAhead(ConsumerPosition position)
+    {
+        ulong room = (ulong)Math.Max(0, JobRules.LookAhead + JobRules.KeysPerStep - Waiting.Count);
+        ulong end = Math.Min(topic.Partitions[position.Partition].End, position.Untaken + room);
+        return Math.Min(end, UnreadBoundary.EndOf((int)position.Partition));
+    }
+
+    private void NoteKey(Job job, ulong keyHash, KeyRange range)
+    {
+        Exit(job);
+        job.Info.KeyHash = keyHash;
+        if (range.HasLabel)
+            job.Info.KeyLabel = range.Label;
+        job.MoveTo(job.Info.State, job.Info.DueMicros);
+        Enter(job);
+        state.Digest.Change(job);
+    }
+
+    private bool HasNewJob(ConsumerPosition position) => Keys?.Offers(position.Partition)
+        ?? (position.Untaken < topic.Partitions[position.Partition].End
+            || Waiting.OldestOf(position.Partition) is not null);
+
     // While new jobs wait, retries get at most every second job, and half of the workers: they often fail slowly.
     private bool IsTurnOfRetry()
     {
@@ -352,7 +467,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         for (int i = 0; i < Positions.Count && !result.HasMore; i++)
         {
             ConsumerPosition position = Positions[(first + i) % Positions.Count];
-            if (!order.HasNext(position, out Job? retry) || (retry is null && !HasRoom))
+            if (!order.HasNext(position, out Job? retry) || (FifoOrder.NeedsRoom(position) && !HasRoom))
                 continue;
             bool isSuspect = retry is { IsSuspect: true };
             if (result.Jobs.Count == step.Count)
@@ -464,13 +579,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         state.JobErrorBytes = otherBytes + job.Info.Error.Length;
     }
 
-    private long CountUntaken()
-    {
-        ulong count = 0;
-        for (int i = 0; i < Positions.Count; i++)
-            count += topic.Partitions[i].End - Positions[i].Untaken;
-        return (long)count;
-    }
+    private long CountUntaken() => UnreadCount + Waiting.Count;
 
     private ulong CountDeadLetters()
     {
@@ -494,6 +603,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     {
         SetOf(job).Add(job);
         Leases.Add(job);
+        _keys?.Enter(job);
         if (JobErrors.IsOfDownload(job.Info.Error))
             _undelivered.Add(job);
         if (job.Info is { State: JobState.Leased, Repeated: true })
@@ -503,7 +613,10 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     private void Exit(Job job)
     {
         if (SetOf(job).Remove(job))
+        {
             Leases.Remove(job);
+            _keys?.Exit(job);
+        }
         _undelivered.Remove(job);
         if (job.Info is { State: JobState.Leased, Repeated: true })
             _leasedRetries--;
@@ -519,7 +632,22 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         return true;
     }
 
-    private Job Open(ConsumerPosition position) => Open(position, position.Untaken++);
+    // Opens the next new job of a partition.
+    private Job Open(ConsumerPosition position)
+    {
+        WaitingMessage message;
+        if (Keys is { } keys)
+            message = keys.TakeMessage(position.Partition, Waiting);
+        else if (Waiting.OldestOf(position.Partition) is { } oldest)
+            message = new WaitingMessage(oldest, Waiting.Remove(position.Partition, oldest));
+        else
+            return Open(position, position.Untaken++);
+        // The position has counted it since it began to wait.
+        position.OpenJobs--;
+        Job job = Open(position, message.Offset);
+        job.Info.KeyHash = message.KeyHash;
+        return job;
+    }
 
     // The job is in no set until it is moved.
     private Job Open(ConsumerPosition position, ulong offset)
@@ -561,13 +689,18 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         Job[] jobs = [.. JobsOf(position).TakeWhile(job => job.Info.Offset < offset)];
         foreach (Job job in jobs)
             Close(job, position);
-        return (ulong)jobs.Length;
+        int waiting = Waiting.RemoveBefore(position.Partition, offset);
+        position.OpenJobs -= (uint)waiting;
+        if (waiting > 0)
+            _keys = null;
+        return (ulong)(jobs.Length + waiting);
     }
 
     private void UpdateFloor(ConsumerPosition position)
     {
         Job? oldest = JobsOf(position).FirstOrDefault();
-        position.Offset = oldest?.Info.Offset ?? position.Untaken;
+        position.Offset = Math.Min(
+            oldest?.Info.Offset ?? position.Untaken, Waiting.OldestOf(position.Partition) ?? position.Untaken);
         state.Digest.Change(consumer);
     }
 }

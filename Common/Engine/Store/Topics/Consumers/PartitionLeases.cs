@@ -22,6 +22,10 @@ internal sealed class PartitionLeases
     public Job[] LapsedBehind(TopicBoundary boundary) =>
         [.. _lapsed.SelectMany(jobs => jobs.Value.Where(job => job.Info.Offset >= boundary.EndOf((int)jobs.Key)))];
 
+    /// <summary>The same for the jobs with a key.</summary>
+    public Job[] LapsedWith(ulong keyHash) =>
+        [.. _lapsed.Values.SelectMany(jobs => jobs).Where(job => job.Info.KeyHash == keyHash)];
+
     /// <summary>A job has got its present state.</summary>
     public void Add(Job job)
     {

@@ -73,7 +73,7 @@ internal readonly struct ReplayRules(byte version)
     /// <summary>A job that has failed keeps its last error.</summary>
     public bool JobsKeepErrors { get; init; } = version >= CommandVersions.JobErrors;
 
-    /// <summary>A job of a FIFO queue counts the leases that lapse in a row.</summary>
+    /// <summary>A job of a queue with order counts the leases that lapse in a row.</summary>
     public bool FifoJobsCountCrashes { get; init; } = version >= CommandVersions.SafeDefaults;
 
     /// <summary>A job that was given back untried does not use up the turn of the retries.</summary>

@@ -80,14 +80,17 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             case Kind.DeleteConsumer:
                 state.Delete(topic, topic.Consumers[step.Consumer]);
                 break;
-            case Kind.Commit or Kind.Join or Kind.Leave or Kind.Reset or Kind.Share or Kind.ShareFifo:
+            case Kind.Commit or Kind.Join or Kind.Leave or Kind.Reset or Kind.Share or Kind.ShareFifo or Kind.ShareByKey:
                 ChangeConsumer(topic, step, result);
                 break;
-            case Kind.Take or Kind.TakeFifo:
+            case Kind.Take or Kind.TakeFifo or Kind.TakeByKey:
                 QueueOf(topic, step).Take(step, index, timeMicros, result);
                 break;
             case Kind.Settle:
                 QueueOf(topic, step).Settle(step, timeMicros, result);
+                break;
+            case Kind.NoteKeys:
+                QueueOf(topic, step).NoteKeys(step);
                 break;
             case Kind.Wake:
                 QueueOf(topic, step).Wake(timeMicros, step.SparesLeases);
@@ -254,8 +257,8 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
         }
         if (step.Kind.IsShare() && consumer.Queue is null)
             state.Share(topic, consumer);
-        if (step.Kind == Kind.ShareFifo && (isNew || step.Converts))
-            consumer.Info.Shared.Fifo = true;
+        if (step.Kind.Order() != JobOrder.None && (isNew || step.Converts))
+            consumer.Queue!.Order = step.Kind.Order();
         if (step.Kind == Kind.Join)
         {
             if (Renew(consumer, step) | RemoveMembers(consumer, leaving: ""))

@@ -134,6 +134,8 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
     private static TopicReply NoQueue(Topic topic, TopicStep step) =>
         new(NoConsumer(step)) { Results = { new TopicResult { TopicId = topic.Epoch } } };
 
+    private static bool NeedsQueue(Kind kind) => kind is Kind.Settle or Kind.Wake or Kind.NoteKeys || kind.IsTake();
+
     // Whether the step fits a consumer that is ordered, or one that is shared.
     private static TopicReply? CheckKind(Topic topic, TopicStep step)
     {
@@ -147,13 +149,11 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
             (Kind.Reset or Kind.DeleteConsumer, { HasLeases: true }) => Fail(
                 Failure.Fenced, $"consumer {step.Consumer} has running jobs; stop its workers, and wait for the lease "
                     + "of any that has crashed"),
-            (Kind.Share or Kind.ShareFifo, null) when step.Converts => CheckConversion(topic, consumer.Info),
-            (Kind.ShareFifo or Kind.TakeFifo, null) => Fail(
+            (_, null) when step.Kind.IsShare() && step.Converts => CheckConversion(topic, consumer.Info),
+            (_, null) when step.Kind.IsShare() || NeedsQueue(step.Kind) => Fail(
                 Failure.WrongKind, $"consumer {step.Consumer} of topic {topic.Name} is an ordered one; choose another "
-                    + $"name, or stop it and run: Client consumer set {topic.Name} {step.Consumer} -fifo"),
-            (Kind.Share or Kind.Take or Kind.Settle or Kind.Wake, null) => Fail(
-                Failure.WrongKind, $"consumer {step.Consumer} of topic {topic.Name} is an ordered one; choose another "
-                    + $"name, or stop it and run: Client consumer set {topic.Name} {step.Consumer} -shared"),
+                    + $"name, or stop it and run: Client consumer set {topic.Name} {step.Consumer} "
+                    + step.Kind.Order().Flag()),
             _ => null,
         };
     }
@@ -229,14 +229,15 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
             _ when step.Kind.IsSetting() => CheckSettings(topic, step),
             Kind.Keep when !KeepSteps.Fits(topic.Partitions[step.Partition], step.Keep) =>
                 Fail(Failure.Outdated, "the step does not continue the compaction of its partition"),
-            Kind.Share or Kind.ShareFifo when topic.IsCompacted => Fail(
+            _ when step.Kind.IsShare() && topic.IsCompacted => Fail(
                 Failure.Compacted, $"topic {topic.Name} is or was compacted, which would remove jobs; read it with an "
                     + "ordered consumer, or use another topic for the queue"),
             Kind.Schedule => CheckKeys(topic, step) ?? CheckRoomForTimer(topic, step.Timer.Name),
             Kind.Grow => CheckGrowth(topic, (int)step.Settings.Partitions - topic.Partitions.Length),
             Kind.Commit or Kind.Join or Kind.Leave or Kind.Reset or Kind.DeleteConsumer
-                or Kind.Share or Kind.ShareFifo => CheckKind(topic, step) ?? CheckConsumer(topic, step),
-            Kind.Take or Kind.TakeFifo or Kind.Settle or Kind.Wake =>
+                or Kind.Share or Kind.ShareFifo or Kind.ShareByKey =>
+                CheckKind(topic, step) ?? CheckConsumer(topic, step),
+            _ when NeedsQueue(step.Kind) =>
                 topic.Consumers.ContainsKey(step.Consumer) ? CheckKind(topic, step) : NoQueue(topic, step),
             _ when step.Kind.IsControl() => topic.Consumers.TryGetValue(step.Consumer, out Consumer? consumer)
                 ? new ConsumerControl(state, consumer, step).Check()
@@ -282,7 +283,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
     private TopicReply? CheckConsumer(Topic topic, TopicStep step)
     {
         ConsumerInfo? consumer = topic.Consumers.GetValueOrDefault(step.Consumer)?.Info;
-        if (consumer is null && step.Kind is not (Kind.Join or Kind.Reset or Kind.Share or Kind.ShareFifo))
+        if (consumer is null && step.Kind is not (Kind.Join or Kind.Reset) && !step.Kind.IsShare())
             return NoConsumer(step);
         if (consumer is null && (topic.Consumers.Count >= TopicLimits.ConsumersMax
             || state.PositionCount + topic.Partitions.Length > TopicLimits.PositionsMax))
@@ -294,7 +295,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
             return Fail(Failure.Fenced, KafkaGroupRules.RunningText(step.Consumer));
         if (step.Kind != Kind.Leave && topic.Consumers.GetValueOrDefault(step.Consumer) is { Holds.Count: > 0 })
             return Fail(Failure.Fenced, HeldOffsets.HolderText(state, topic, step.Consumer));
-        if (step.Kind is Kind.Join or Kind.Commit or Kind.Share or Kind.ShareFifo && consumer?.Kafka is not null
+        if ((step.Kind is Kind.Join or Kind.Commit || step.Kind.IsShare()) && consumer?.Kafka is not null
             && state.KafkaGroups?.Serves(step.Consumer) == false)
         {
             return Fail(Failure.Fenced, $"consumer {step.Consumer} is a Kafka group of another shard, and may have "
@@ -308,7 +309,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
             return Fail(Failure.Limit, $"a consumer can have {TopicLimits.MembersMax} members, and a cluster "
                 + $"{TopicLimits.AllMembersMax}; stop some");
         }
-        bool needsNoMembers = step.Kind is Kind.Reset or Kind.DeleteConsumer or Kind.Share or Kind.ShareFifo
+        bool needsNoMembers = step.Kind is Kind.Reset or Kind.DeleteConsumer || step.Kind.IsShare()
             || step is { Kind: Kind.Commit, Generation: 0 };
         if (members > 0 && needsNoMembers)
         {

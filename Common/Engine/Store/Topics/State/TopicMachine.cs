@@ -52,9 +52,11 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         }
     }
 
-    /// <summary>Timers, producers, Kafka's open transactions and errors of jobs. All else has fixed limits.</summary>
+    /// <summary>
+    /// Timers, producers, Kafka's open transactions, errors of jobs and look-aheads. All else has fixed limits.
+    /// </summary>
     public long UsedBytes => _state.Timers.UsedBytes + _state.Producers.UsedBytes + _state.Transactions.StagedBytes
-        + ((long)ErrorCopies * _state.JobErrorBytes);
+        + ((long)ErrorCopies * _state.JobErrorBytes) + _state.LookAheadBytes;
 
     /// <inheritdoc/>
     public IEnumerable<SlotPin> Pins

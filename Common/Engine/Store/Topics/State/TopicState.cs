@@ -111,6 +111,10 @@ internal sealed class TopicState
     /// <summary>The length of the errors that those jobs keep. May be read without the lock.</summary>
     public int JobErrorBytes { get; set; }
 
+    /// <summary>What the waiting messages of all queues take of the memory quota. May be read without the lock.
+    /// </summary>
+    public long LookAheadBytes { get; set; }
+
     /// <summary>Hears of each change of a topic that has shared consumers.</summary>
     public Action<Topic>? QueuesChanged { get; set; }
 
@@ -472,7 +476,7 @@ internal sealed class TopicState
         ];
         entries = entries.Concat(KafkaProducers.All).Concat(Transactions.All);
         entries = entries.Concat(
-            Topics.SelectMany(topic => topic.Consumers.Values).SelectMany(one => one.Queue?.Jobs ?? []));
+            Topics.SelectMany(topic => topic.Consumers.Values).SelectMany(one => one.Queue?.Entries ?? []));
         return [.. (_rules is null ? entries : entries.Prepend(_rules)).Select(one => one.Encode())];
     }
 
@@ -489,6 +493,7 @@ internal sealed class TopicState
         Timers.Clear();
         JobCount = 0;
         JobErrorBytes = 0;
+        LookAheadBytes = 0;
         Rules = new ReplayRules(CommandVersions.Topics);
         (_ids, _rules, PartitionCount, PositionCount, MemberCount, MetadataBytes) = (new IdCounter(), null, 0, 0, 0, 0);
     }
@@ -529,6 +534,8 @@ internal sealed class TopicState
                 return info.Positions.Count == topic.Partitions.Length;
             case { Job: { } job } when _byFiles.TryGetValue(job.Files, out Topic? topic):
                 return topic.Consumers.GetValueOrDefault(job.Consumer)?.Queue?.TryLoad(job) ?? false;
+            case { Waiting: { } waiting } when _byFiles.TryGetValue(waiting.Files, out Topic? topic):
+                return topic.Consumers.GetValueOrDefault(waiting.Consumer)?.Queue?.Waiting.TryLoad(waiting) ?? false;
             case { Producer: { Sequences.Count: > 0 } producer }:
                 Producers.Load(producer);
                 return true;

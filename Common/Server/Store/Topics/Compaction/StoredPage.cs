@@ -36,6 +36,12 @@ internal sealed class StoredPage
     /// <summary>Whether <see cref="Read"/> has met damage in that file.</summary>
     public bool IsDamaged { get; private set; }
 
+    /// <summary>Its length; null if it must be read from its file.</summary>
+    public int? CachedBytes => _cached?.Batches.Sum(batch => batch.Messages.Length + batch.Compressed.Length);
+
+    /// <summary>Whether <see cref="Read"/> neither blocks nor decompresses.</summary>
+    public bool IsPlainAndCached => _block is null && _cached?.Batches.All(batch => batch.Compressed.IsEmpty) == true;
+
     /// <summary>The batches of a partition from an offset on, which must be in its extents.</summary>
     public static StoredPage Of(
         MessageStore store, Partition partition, ulong offset, int bytesMax, PageBuilder scratch) =>
