@@ -1,4 +1,4 @@
-"""The parts `queue` and `kitchen` of bench/topics: workers with and without effects, beside a JetStream pull consumer."""
+"""The parts `queue`, `kitchen` and `order` of bench/topics: workers with and without effects, beside a JetStream pull consumer."""
 import functools
 import json
 import os
@@ -144,6 +144,19 @@ def compare_kitchens(options: Options, command: list[str]) -> None:
 
     versions = runner.versions(options.old)
     runner.print_versions(runner.repeat(options, versions, lambda name: measure(versions[name])))
+
+
+def compare_orders(options: Options, command: list[str]) -> None:
+    def measure(_: str) -> Result:
+        with Replicas("topics") as cluster:
+            cluster.start()
+            return json.loads(subprocess.check_output([*command, "order", ",".join(cluster.addresses), f"{options.dur}"], timeout=1800))
+
+    found = runner.repeat(options, [CHORUS], measure)[CHORUS]
+    titles = ["handlers", "jobs a second, no order:", "by key:", "healthy jobs beside failing keys:", "by key / no order:", "healthy / by key:"]
+    runner.print_table(titles, (
+        [f"{handlers}", *(found.spread(f"{kind} {handlers}") for kind in ("unordered", "by key", "healthy")),
+         *(found.spread(f"{ratio} {handlers}", 2) for ratio in ("cost of order", "cost of failures"))] for handlers in HANDLERS[1:]))
 
 
 def backlogs(options: Options, command: list[str]) -> None:

@@ -5,7 +5,7 @@
 // The modes for work queues print JSON: work BYTES SECONDS BACKLOG HANDLERS..., and work-latency BYTES SECONDS.
 // idle-workers is as idle. timer-delay, timer-burst and timer-fill take a number of timers, and print JSON.
 // TopicsBench rebalance SERVERS TOPIC ROUNDS measures a Kafka group, and prints JSON.
-// TopicsBench kitchen SERVERS SECONDS measures the README's worker, and prints JSON.
+// TopicsBench kitchen SERVERS SECONDS measures the README's worker, and prints JSON. So does `order` for order by key.
 // To encrypt, BENCH_KEYS names a keyring, or for NATS a certificate and its key without their endings.
 using System.Diagnostics;
 using System.Globalization;
@@ -22,10 +22,12 @@ if (args is ["rebalance", var servers, var topic, var rounds])
     return;
 }
 string? keys = Environment.GetEnvironmentVariable("BENCH_KEYS");
-if (args is ["kitchen", _, var seconds])
+if (args is ["kitchen" or "order", _, var seconds])
 {
     TimeSpan time = TimeSpan.FromSeconds(int.Parse(seconds, CultureInfo.InvariantCulture));
-    Console.WriteLine(await new KitchenBench(Cluster(), time).RunAsync());
+    Console.WriteLine(await (args[0] == "order"
+        ? new KeyOrderBench(Cluster(), time).RunAsync()
+        : new KitchenBench(Cluster(), time).RunAsync()));
     return;
 }
 await using IBroker broker = args[0] switch

@@ -63,7 +63,10 @@ internal static class JobOrders
     };
 
     /// <summary>Why a worker ends that has asked for an order which its queue does not have.</summary>
-    public static string RefusalText(this JobOrder asked, string topic, string consumer) =>
-        $"consumer {consumer} of topic {topic} {(asked == JobOrder.Key ? "has no order by key" : "is not a FIFO queue")}"
-        + $"; choose another name, or run: Client consumer set {topic} {consumer} {asked.Flag()}";
+    public static string RefusalText(this JobOrder asked, string topic, string consumer)
+    {
+        string lack = asked == JobOrder.Key ? "has no order by key" : "is not a FIFO queue";
+        return $"consumer {consumer} of topic {topic} {lack}; choose another name, or run: Client consumer set {topic} "
+            + $"{consumer} {asked.Flag()}";
+    }
 }

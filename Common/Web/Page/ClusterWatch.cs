@@ -121,13 +121,27 @@ internal sealed class ClusterWatch : IAsyncDisposable
     private static byte[] Topics(ClusterStatus status) =>
         TopicStatus.Json(status) is { } topics ? Message("topics", topics) : [];
 
+    // All callers get the same messages, and some may see the status but not the keys of jobs.
+    private static ClusterStatus WithoutKeys(ClusterStatus status) => status with
+    {
+        Nodes =
+        [
+            .. status.Nodes.Select(
+                node => node.Status is { } own ? node with { Status = VisibleTopics.WithoutKeys(own) } : node),
+        ],
+    };
+
+    private static StoreStatus? WithoutKeys(StoreStatus? store) => store is null
+        ? null
+        : store with { OtherGroups = store.OtherGroups.ToDictionary(one => one.Key, one => WithoutKeys(one.Value)) };
+
     private async Task LookAsync()
     {
         while (!_stop.IsCancellationRequested)
         {
             try
             {
-                ClusterStatus status = await _ask().ConfigureAwait(false);
+                ClusterStatus status = WithoutKeys(await _ask().ConfigureAwait(false));
                 StoreStatus? store = await AskStoreAsync(status).ConfigureAwait(false);
                 var picture = ClusterPicture.Of(status, store, _newest, DateTimeOffset.UtcNow);
                 WatchedGroup[] groups = WatchedGroup.AllOf(status, store);
@@ -156,7 +170,7 @@ internal sealed class ClusterWatch : IAsyncDisposable
         if (status.Shards is null || Store?.Invoke() is not { } probe)
             return null;
         if (Volatile.Read(ref _watching) > 0)
-            return await probe.LatestAsync(status).ConfigureAwait(false);
+            return WithoutKeys(await probe.LatestAsync(status).ConfigureAwait(false));
         probe.Forget();
         return null;
     }

@@ -81,11 +81,17 @@ async function book(job, effects) {
   if (job.attempt === 1 && number % 100 === 7) throw new Error("the bank is busy");
 }
 
-function keepBooks() {
+// The accounts that are closed at first fail until they are opened.
+async function bookIfOpen(job, effects) {
+  if (await chorus.get(`${PREFIX}closed/${job.key}`)) throw new Error("the account is closed");
+  await book(job, effects);
+}
+
+function keepBooks(handler, order) {
   const stop = new AbortController();
   process.once("SIGTERM", () => stop.abort());
-  const options = { fifo: true, concurrency: 3, tries: 50, leaseMs: 2_000, deadLetters: `${PREFIX}dead` };
-  return chorus.work(`${PREFIX}payments`, "ledger", book, { ...options, signal: stop.signal });
+  const options = { ...order, concurrency: 3, leaseMs: 2_000, deadLetters: `${PREFIX}dead` };
+  return chorus.work(`${PREFIX}payments`, "ledger", handler, { ...options, signal: stop.signal });
 }
 
 async function follow(count) {
@@ -146,7 +152,21 @@ function scale() {
   return new Chorus(SERVERS, { token: TOKEN }).work(`${PREFIX}photos`, "scaler", handler, options);
 }
 
-const workers = { scale, book: keepBooks, bill: () => work(bill), "bill-carelessly": () => work(billCarelessly) };
-const roles = { order, follow, burst, repeat, backlog, ...workers };
+async function audit(count) {
+  let seen = 0;
+  for await (const message of chorus.subscribe(`${PREFIX}payments`, { from: "start" })) {
+    console.log(message.value);
+    if (++seen === count) break;
+  }
+}
+
+const workers = {
+  scale,
+  book: () => keepBooks(book, { fifo: true }),
+  "book-by-key": () => keepBooks(bookIfOpen, { orderByKey: true }),
+  bill: () => work(bill),
+  "bill-carelessly": () => work(billCarelessly),
+};
+const roles = { order, follow, audit, burst, repeat, backlog, ...workers };
 const [role, ...numbers] = process.argv.slice(2);
 await roles[role](...numbers.map(Number));

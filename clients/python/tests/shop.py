@@ -78,11 +78,24 @@ def book(job, effects):
         raise OSError("the bank is busy")
 
 
-def keep_books():
+def book_if_open(job, effects):
+    if chorus.get(f"{PREFIX}closed/{job.key}"):
+        raise OSError("the account is closed")
+    book(job, effects)
+
+
+def keep_books(handler, **order):
     stop = threading.Event()
     signal.signal(signal.SIGTERM, lambda *_: stop.set())
-    options = {"fifo": True, "concurrency": 3, "tries": 50, "lease": 2, "dead_letters": f"{PREFIX}dead"}
-    chorus.work(f"{PREFIX}payments", "ledger", book, stop=stop, **options)
+    options = {**order, "concurrency": 3, "lease": 2, "dead_letters": f"{PREFIX}dead"}
+    chorus.work(f"{PREFIX}payments", "ledger", handler, stop=stop, **options)
+
+
+def audit(count):
+    for seen, message in enumerate(chorus.subscribe(f"{PREFIX}payments", from_="start"), 1):
+        print(message.value)
+        if seen == count:
+            break
 
 
 def follow(count):
@@ -149,7 +162,9 @@ def scale():
 ROLES = {
     "backlog": backlog,
     "scale": scale,
-    "book": keep_books,
+    "book": lambda: keep_books(book, fifo=True),
+    "book-by-key": lambda: keep_books(book_if_open, order_by_key=True),
+    "audit": audit,
     "order": order,
     "follow": follow,
     "burst": burst,

@@ -82,11 +82,17 @@ async def book(job, effects):
         raise OSError("the bank is busy")
 
 
-async def keep_books():
+async def book_if_open(job, effects):
+    if await chorus.get(f"{PREFIX}closed/{job.key}"):
+        raise OSError("the account is closed")
+    await book(job, effects)
+
+
+async def keep_books(handler, **order):
     stop = asyncio.Event()
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
-    options = {"fifo": True, "concurrency": 3, "tries": 50, "lease": 2, "dead_letters": f"{PREFIX}dead"}
-    await chorus.work(f"{PREFIX}payments", "ledger", book, stop=stop, **options)
+    options = {**order, "concurrency": 3, "lease": 2, "dead_letters": f"{PREFIX}dead"}
+    await chorus.work(f"{PREFIX}payments", "ledger", handler, stop=stop, **options)
 
 
 async def follow(count):
@@ -154,7 +160,8 @@ async def scale():
 ROLES = {
     "backlog": backlog,
     "scale": scale,
-    "book": keep_books,
+    "book": lambda: keep_books(book, fifo=True),
+    "book-by-key": lambda: keep_books(book_if_open, order_by_key=True),
     "order": order,
     "follow": follow,
     "burst": burst,

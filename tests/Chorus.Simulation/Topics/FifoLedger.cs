@@ -23,7 +23,7 @@ internal sealed class FifoLedger(Situations seen)
             throw new Violation("only an operator changes whether a queue keeps order", $"{step} gets {result}");
         if (!step.Kind.Order().Accepts(queue.Order) && result.Jobs.Count > 0)
             throw new Violation("a worker that asks for order gets no other jobs", $"{step} gets {result}");
-        if (!queue.IsFifo)
+        if (!queue.IsFifo || !step.Kind.Order().Accepts(queue.Order))
             return;
         JobReceipt[] open = [.. queue.OpenJobs];
         foreach (JobReceipt taken in result.Jobs.Select(job => job.Receipt))

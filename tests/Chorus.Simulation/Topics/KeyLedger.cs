@@ -43,9 +43,9 @@ internal sealed class KeyLedger(KvStateMachine store, Situations seen)
         foreach (JobReceipt taken in keyed)
         {
             JobReceipt[] others = [.. OthersWithKeyOf(queue, taken)];
-            seen.NoteIf(
-                others.Any(other => queue.PeriodOf(other) != queue.PeriodOf(taken) && other.Partition != taken.Partition),
-                Situation.KeyMovedWithUnfinishedJobs);
+            bool hasMoved =
+                others.Any(one => queue.PeriodOf(one) != queue.PeriodOf(taken) && one.Partition != taken.Partition);
+            seen.NoteIf(hasMoved, Situation.KeyMovedWithUnfinishedJobs);
             if (others.FirstOrDefault(other => MustPrecede(queue, other, taken, queue.Knows(taken))) is { } older)
                 throw new Violation("a queue hands out the oldest job of a key", $"{taken} has overtaken {older}");
             Displace(queue, taken, timeMicros);
@@ -93,7 +93,8 @@ internal sealed class KeyLedger(KvStateMachine store, Situations seen)
     private static void Displace(ModelQueue queue, JobReceipt taken, long timeMicros)
     {
         ulong hash = HashOf(queue, taken);
-        foreach (JobReceipt open in queue.OpenJobs.Where(one => !IsSame(one, taken) && HashOf(queue, one) == hash).ToArray())
+        JobReceipt[] others = [.. queue.OpenJobs.Where(one => !IsSame(one, taken) && HashOf(queue, one) == hash)];
+        foreach (JobReceipt open in others)
         {
             ModelJob other = queue.JobOf(open);
             if (other.Receipt != 0 && timeMicros < other.DueMicros)

@@ -10,8 +10,8 @@ namespace Chorus.SystemTest;
 /// Each shop takes 2,000 orders over TLS, while its handlers throw and hang. Each order must have one job, one bill
 /// and one confirmation, which travel in batches, and one reminder unless that was cancelled. A worker that bills
 /// outside its effects must fail this check. Then each client, which has 1,024 descriptors, makes a burst of calls.
-/// Before all that, each publishes a backlog and works off large jobs behind a <see cref="ThinLink"/>, and all share
-/// one FIFO queue of payments, which must leave each account with the exact sum.
+/// Before all that, each publishes a backlog and works off large jobs behind a <see cref="ThinLink"/>, and all keep
+/// the books of a <see cref="Bank"/>.
 /// </remarks>
 internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster)
 {
@@ -26,12 +26,6 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
     private const int Photos = 32;
     private const int PhotoBytes = 100_000;
 
-    private const int Payments = 720;
-    private const int Accounts = 48;
-
-    // Longer than a lease.
-    private const int FreezeMs = 3_000;
-
     // More than the table of producers has entries.
     private const int FloodMessages = 40_000;
 
@@ -45,15 +39,19 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
             _ = run.Spawn("a proxy", proxy.ServeAsync);
         await using var store = new KeyValueStore(cluster.Options with { Timeout = Run.Deadline });
         string[] scripts = ["shop.mjs", "shop.py", "shop_async.py"];
-        await KeepBooksAsync([.. scripts.Select(script => new Shop(store, script, "m/bank/"))]);
+        foreach (Books books in (Books[])[Books.ByKey, Books.ByKeyWhileGrowing, Books.FifoWhileGrowing])
+        {
+            ClientShop[] shops = [.. scripts.Select(script => new ClientShop(store, script, $"m/{books}/"))];
+            await new Bank(run, cluster, shops, books, Start).PlayAsync();
+        }
         run.Say("each client goes behind a link of 1 Mbit/s with outages");
         await Task.WhenAll(scripts.Select(script => GoFarAsync(store, script)));
         foreach (string script in scripts)
         {
-            await SellAsync(new Shop(store, script, $"m/{script}/"));
-            await SellCarelesslyAsync(new Shop(store, script, $"m/careless-{script}/"));
-            await BurstAsync(new Shop(store, script, $"m/{script}/"));
-            await RepeatAmidOthersAsync(new Shop(store, script, $"m/{script}/"));
+            await SellAsync(new ClientShop(store, script, $"m/{script}/"));
+            await SellCarelesslyAsync(new ClientShop(store, script, $"m/careless-{script}/"));
+            await BurstAsync(new ClientShop(store, script, $"m/{script}/"));
+            await RepeatAmidOthersAsync(new ClientShop(store, script, $"m/{script}/"));
         }
         await cluster.EqualAsync();
     }
@@ -72,58 +70,7 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
             throw new ViolationException(mismatch);
     }
 
-    private async Task KeepBooksAsync(Shop[] shops)
-    {
-        run.Say($"all clients book {Payments} payments from one FIFO queue");
-        Shop bank = shops[0];
-        TopicClient payments = bank.Topic("payments");
-        await payments.CreateAsync(new TopicOptions { Partitions = 12 });
-        Server[] workers = [.. shops.Select(shop => Start(shop, "bookkeeper", "book"))];
-        int share = Payments / shops.Length;
-        for (int victim = 0; victim < shops.Length; victim++)
-        {
-            int first = victim * share;
-            foreach (int[] numbers in Enumerable.Range(first, share).Chunk(Accounts))
-                await Task.WhenAll(numbers.Select(PayAsync));
-            await AwaitBookingsAsync(first + Accounts);
-            run.Say($"  {shops[victim].Script} is frozen, and then killed with the leader");
-            workers[victim].Freeze();
-            await run.PauseAsync(FreezeMs);
-            workers[victim].Thaw();
-            await run.PauseAsync(100);
-            await Task.WhenAll(workers[victim].KillAsync(), cluster.FailOverAsync());
-            workers[victim] = Start(shops[victim], "bookkeeper", "book");
-            await cluster.HealthyAsync();
-            await AwaitBookingsAsync(first + share);
-        }
-        await Task.WhenAll(workers.Select(worker => worker.StopAsync()));
-        await VerifyBooksAsync(bank, shops.Length);
-
-        Task PayAsync(int number) => payments.PublishAsync(number, new() { Key = $"{number % Accounts}" });
-
-        Task AwaitBookingsAsync(int count) =>
-            run.UntilAsync("payments are booked", async () => await bank.CountAsync("booked") >= count);
-    }
-
-    private async Task VerifyBooksAsync(Shop bank, int clients)
-    {
-        List<ReceivedMessage<int>> booked = await bank.Topic("booked")
-            .ReadAsync<int>(TopicPosition.At(0), new() { StopAtEnd = true }).ToListAsync();
-        Dictionary<string, int> balances =
-            await bank.Store.ListAsync<int>($"{bank.Prefix}balance/").ToDictionaryAsync();
-        foreach (IGrouping<int, int> account in Enumerable.Range(0, Payments).GroupBy(number => number % Accounts))
-        {
-            int[] found = [.. booked.Select(one => one.Value).Where(number => number % Accounts == account.Key)];
-            Run.Expect(found.SequenceEqual(account), $"account {account.Key} has booked {string.Join(' ', found)}");
-            int balance = balances[$"{bank.Prefix}balance/{account.Key}"];
-            Run.Expect(balance == account.Sum(), $"account {account.Key} has {balance}, not {account.Sum()}");
-        }
-        string[] shares = [.. booked.CountBy(one => one.Key!).Select(share => $"{share.Value} by {share.Key}")];
-        Run.Expect(shares.Length == clients, $"a client has booked nothing: {string.Join(", ", shares)}", Run.Failed);
-        run.Say($"  each account has its payments in order, and their exact sum ({string.Join(", ", shares)})");
-    }
-
-    private async Task SellAsync(Shop shop)
+    private async Task SellAsync(ClientShop shop)
     {
         run.Say($"{shop.Script} takes {Orders} orders");
         long lossesBefore = run.Counts.GetValueOrDefault(LossyProxy.Losses);
@@ -150,7 +97,7 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
         run.Say($"  each order was billed once, although {losses} responses were lost");
     }
 
-    private async Task VerifyAsync(Shop shop, Server follower)
+    private async Task VerifyAsync(ClientShop shop, Server follower)
     {
         int[] all = [.. Enumerable.Range(0, Orders)];
         List<int> bills = await shop.ReadAsync("bills");
@@ -168,7 +115,7 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
     }
 
     // Shows that the check can fail: this worker publishes its bill outside of its effects.
-    private async Task SellCarelesslyAsync(Shop shop)
+    private async Task SellCarelesslyAsync(ClientShop shop)
     {
         Server worker = Start(shop, "careless", "bill-carelessly");
         await AwaitEndAsync(Start(shop, "seller", "order", "0", $"{ControlOrders}"));
@@ -179,7 +126,7 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
         run.Say($"  with a careless worker the check fails, as it should: {mismatch}");
     }
 
-    private async Task BurstAsync(Shop shop)
+    private async Task BurstAsync(ClientShop shop)
     {
         Server program = Start(shop, "burst", "burst", $"{BurstCalls}");
         for (int calls = 50; calls < BurstCalls; calls += BurstCalls / 5)
@@ -203,7 +150,7 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
         run.Say($"  {BurstCalls} concurrent calls of each kind have succeeded over a fail-over");
     }
 
-    private async Task RepeatAmidOthersAsync(Shop shop)
+    private async Task RepeatAmidOthersAsync(ClientShop shop)
     {
         await AwaitEndAsync(Start(shop, "repeat", "repeat", $"{FloodMessages}"));
         ExpectOnce([0], await shop.ReadAsync("repeated"), "copies");
@@ -213,7 +160,7 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
     private async Task GoFarAsync(KeyValueStore store, string script)
     {
         var link = new ThinLink(run, programs, cluster.Nodes.Select(node => node.Http));
-        var shop = new Shop(store, script, $"m/far-{script}/") { Servers = link.Urls };
+        var shop = new ClientShop(store, script, $"m/far-{script}/") { Servers = link.Urls };
         await link.CarryAsync(async () =>
         {
             await SendBacklogAsync(shop);
@@ -222,7 +169,7 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
         run.Say($"  {script} has sent its backlog and handled its jobs over {link.Outages} outages");
     }
 
-    private async Task SendBacklogAsync(Shop shop)
+    private async Task SendBacklogAsync(ClientShop shop)
     {
         Server program = Start(shop, "backlog", "backlog", $"{Readings}", $"{Devices}");
         for (int count = 0; count < Readings; count += Readings / 5)
@@ -238,7 +185,7 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
         Run.Expect(isOrdered || shop.Script == "shop.py", "the readings of a device have overtaken each other");
     }
 
-    private async Task ScalePhotosAsync(Shop shop)
+    private async Task ScalePhotosAsync(ClientShop shop)
     {
         for (int number = 0; number < Photos; number++)
             await shop.Topic("photos").PublishAsync($"{number}".PadRight(PhotoBytes));
@@ -255,7 +202,7 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
         ExpectOnce(Enumerable.Range(0, Photos), await shop.ReadAsync("thumbnails"), "thumbnails");
     }
 
-    private Task AwaitBillingAsync(Shop shop) => run.UntilAsync(
+    private Task AwaitBillingAsync(ClientShop shop) => run.UntilAsync(
         "all jobs are finished", async () => await shop.Topic("orders").DescribeAsync() is { Consumers: [{ Lag: 0 }] });
 
     private async Task AwaitEndAsync(Server program)
@@ -264,7 +211,7 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
         Run.Expect(program.ExitCode == 0, $"{program.Name} has failed:\n{program.Tail()}");
     }
 
-    private Server Start(Shop shop, string name, params string[] arguments)
+    private Server Start(ClientShop shop, string name, params string[] arguments)
     {
         string servers = shop.Servers ?? string.Join(',', _proxies.Select(proxy => proxy.Url));
         string[] settings =
@@ -275,22 +222,7 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
         var program = new Server(run, programs, $"{shop.Script}-{name}", "/usr/bin/env", 0);
         program.Start(
             [.. settings, "prlimit", "--nofile=1024", shop.Interpreter, $"shop/{shop.Script}", .. arguments],
-            mayExit: arguments[0] is "order" or "follow" or "burst" or "repeat" or "backlog");
+            mayExit: arguments[0] is "order" or "follow" or "audit" or "burst" or "repeat" or "backlog");
         return program;
-    }
-
-    private sealed record Shop(KeyValueStore Store, string Script, string Prefix)
-    {
-        /// <summary>In place of the proxies that lose responses.</summary>
-        public string? Servers { get; init; }
-
-        public string Interpreter => Path.GetExtension(Script) == ".py" ? "python3" : "node";
-
-        public TopicClient Topic(string name) => Store.Topic(Prefix + name);
-
-        public async Task<long> CountAsync(string name) => (await Topic(name).DescribeAsync())?.Partitions[0].End ?? 0;
-
-        public ValueTask<List<int>> ReadAsync(string name) => Topic(name)
-            .ReadAsync<int>(TopicPosition.At(0), new() { StopAtEnd = true }).Select(one => one.Value).ToListAsync();
     }
 }

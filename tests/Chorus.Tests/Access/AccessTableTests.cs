@@ -267,6 +267,7 @@ public sealed class AccessTableTests(GuardedServer server)
         {
             Kind.Join or Kind.Leave or Kind.Commit or Kind.Reset or Kind.Mark => Consumers,
             Kind.Share or Kind.ShareFifo or Kind.Take or Kind.TakeFifo or Kind.Settle => Consumers,
+            Kind.ShareByKey or Kind.TakeByKey => Consumers,
             _ => kind.Row()?.Sender == StepSender.Members ? Members : Writers,
         };
         return AtClientPort($"step {kind}", roles, Limit.OwnKeys, topic =>

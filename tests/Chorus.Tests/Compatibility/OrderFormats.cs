@@ -4,14 +4,35 @@ using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Tests.Compatibility;
 
-/// <summary>The commands of a topic that gets more partitions between the messages of its producer.</summary>
+/// <summary>The commands of a topic that gets more partitions, and those of a queue with order by key.</summary>
 internal static class OrderFormats
 {
     public const string Directory = "with-boundary";
+    public const string KeysDirectory = "with-order-by-key";
+
+    /// <summary>Of the key that all messages have.</summary>
+    public const ulong KeyHash = 1;
 
     /// <summary>From index 3 on, a second apart. The last two follow the snapshot.</summary>
     public static byte[][] Commands() =>
         [CommandVersions.Enable(10), .. Steps().Select(step => TopicCommand.Write(step))];
+
+    /// <summary>As <see cref="Commands"/>. The snapshot has an open job and a waiting message.</summary>
+    public static byte[][] KeyCommands() =>
+        [CommandVersions.Enable(10), .. KeySteps().Select(step => TopicCommand.Write(step))];
+
+    private static TopicStep[] KeySteps() =>
+    [
+        new(Publish(1)) { Messages = ByteString.CopyFrom([.. Publish(1).Messages, .. Publish(1).Messages]) },
+        OfQueue(Kind.ShareByKey),
+        new(OfQueue(Kind.NoteKeys)) { Keys = { new KeyRange { KeyHashes = { KeyHash, KeyHash } } } },
+        OfQueue(Kind.TakeByKey),
+        new(OfQueue(Kind.NoteKeys)) { Keys = { new KeyRange { KeyHashes = { KeyHash }, Label = "ann" } } },
+        OfQueue(Kind.TakeByKey),
+    ];
+
+    private static TopicStep OfQueue(Kind kind) =>
+        new() { Kind = kind, Topic = "jobs", Consumer = "ledger", Count = 2, LeaseMs = 60_000 };
 
     private static TopicStep[] Steps() =>
     [

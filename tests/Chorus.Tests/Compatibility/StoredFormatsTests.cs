@@ -148,6 +148,19 @@ public sealed class StoredFormatsTests : IDisposable
     }
 
     [Fact]
+    public void A_stored_queue_with_order_by_key_has_the_hashes_that_new_messages_get()
+    {
+        string data = StoredFormats.Copy(10, OrderFormats.KeysDirectory, _folder.Path);
+        KvStateMachine store = StateReplay.Run(data, null, withUncommitted: false, default).Store;
+
+        Assert.Equal(StoredFormats.Expected(10, OrderFormats.KeysDirectory), $"{store.Digest:x16}");
+        JobQueue queue = store.Topics.Find("jobs")!.Consumers["ledger"].Queue!;
+        ulong hash = MessageKeys.HashOf([0x0A, 3, .. "ann"u8]);
+        Assert.Equal(hash, Assert.Single(queue.Jobs).Info.KeyHash);
+        Assert.Equal([new WaitingMessage(1, hash)], queue.Waiting.Of(0));
+    }
+
+    [Fact]
     public void A_stored_topic_has_its_boundary_and_recognizes_a_repeat_from_before_it()
     {
         string data = StoredFormats.Copy(10, OrderFormats.Directory, _folder.Path);

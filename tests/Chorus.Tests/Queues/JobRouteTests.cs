@@ -373,6 +373,29 @@ public sealed class JobRouteTests(DoorServers servers)
     }
 
     [Fact]
+    public async Task With_order_by_key_a_take_without_a_wait_gets_the_oldest_job_of_each_key()
+    {
+        foreach (string key in (string[])["ann", "ann", "bob", "ann", "bob"])
+            await PostAsync($"messages?key={key}", "x", 200);
+
+        JsonNode[] first = await TakeAsync("order_by_key=true&limit=9&lease=1h");
+        Assert.Equal([0, 2], first.Select(job => (int)job["offset"]!));
+        await SettleAsync("release", [first[0]], """ "delay": "1h" """);
+        await SettleAsync("ack", [first[1]]);
+
+        Assert.Equal(4, (int)Assert.Single(await TakeAsync("limit=9&lease=1h"))["offset"]!);
+        const string Held =
+            """{"held_keys":1,"held_by":[{"partition":0,"offset":0,"attempt":1,"behind":2,"key":"ann"}]}""";
+        await Waiting.UntilAsync(
+            async () => (await GetAsync($"{_topic}/consumer/c"))["order_by_key"]!.ToJsonString() == Held, "the key");
+        await PostAsync("consumer/c/take?fifo=true", "", 409);
+        await PostAsync("consumer/c/take?fifo=true&order_by_key=true", "", 400);
+        Assert.NotNull((await PutAsync("""{"fifo": false}""", 200))["order_by_key"]);
+        Assert.Null((await PutAsync("""{"order_by_key": false}""", 200))["order_by_key"]);
+        Assert.Equal([1, 3], (await TakeAsync("limit=9")).Select(job => (int)job["offset"]!));
+    }
+
+    [Fact]
     public async Task A_FIFO_queue_retries_a_job_until_a_take_names_its_tries()
     {
         await PublishAsync("a", "b");

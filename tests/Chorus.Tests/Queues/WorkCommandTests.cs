@@ -78,6 +78,22 @@ public sealed class WorkCommandTests(TopicCommandTests.Server server) : IClassFi
         Assert.Equal("first 8\nsecond 1", Read("in-order"));
     }
 
+    [LinuxTheory]
+    [InlineData("-fifo")]
+    [InlineData("-order-by-key")]
+    public void In_a_queue_with_order_a_replayed_job_runs_before_the_later_ones_of_its_key(string order)
+    {
+        string topic = $"replayed{order}";
+        Store.Run("publish", topic, "1", "-key", "ann");
+        Work(topic, order, "--", "sh", "-c", "exit 65");
+        Store.Run("publish", topic, "2", "-key", "ann");
+
+        Store.Run("consumer", "replay", topic, "c");
+
+        Assert.Equal(ExitCodes.Ok, Work(topic, order, "--", "sh", "-c", $"echo $CHORUS_JOB_OFFSET >> {topic}"));
+        Assert.Equal("0\n1", Read(topic));
+    }
+
     [LinuxFact]
     public void Beside_another_consumer_a_replay_reopens_the_jobs_that_it_can_and_keeps_the_other_letters()
     {

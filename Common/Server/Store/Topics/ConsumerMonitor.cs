@@ -11,8 +11,7 @@ namespace Chorus.Common.Store;
 /// Notices the consumers that make no progress, logs the limits that they reach and the messages that they lose, and
 /// describes them for the status. Needs the lock of the state.
 /// </summary>
-internal sealed class ConsumerMonitor(
-    TopicState state, LookAheadLimit lookAhead, NodeId node, IClock clock, ILogger logger)
+internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock clock, ILogger logger)
 {
     private const long SecondMicros = 1_000_000;
     private const long LookMicros = 2 * SecondMicros;
@@ -23,6 +22,9 @@ internal sealed class ConsumerMonitor(
 
     private readonly Dictionary<Consumer, Observation> _observed = [];
     private long _lookAtMicros;
+
+    /// <summary>How far queues with order by key may look ahead.</summary>
+    public LookAheadLimit LookAhead { get; init; } = new(state);
 
     /// <summary>Once a round of the loop.</summary>
     /// <param name="leads">Only the leader logs, because another replica may be applying old records.</param>
@@ -79,7 +81,7 @@ internal sealed class ConsumerMonitor(
             yield return full;
         foreach (JobQueue queue in topic.Queues)
         {
-            if ((ConsumerLimits.OfOpenJobs(queue) ?? lookAhead.TroubleOf(queue)) is { } trouble)
+            if ((ConsumerLimits.OfOpenJobs(queue) ?? LookAhead.TroubleOf(queue)) is { } trouble)
                 yield return (topic.Consumers[queue.Name], trouble);
         }
     }

@@ -2,6 +2,7 @@ using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
+using Chorus.Common.State;
 using Chorus.Raft;
 
 namespace Chorus.Common.Store;
@@ -29,7 +30,11 @@ internal sealed class KeyReader(
     private long _lookAtMicros;
 
     /// <summary>How far queues may look ahead.</summary>
-    public LookAheadLimit Limit { get; } = new(replica, state);
+    public LookAheadLimit Limit { get; } = new(state)
+    {
+        Size = replica.Machine.Find<IStateSize>(),
+        QuotaBytes = () => replica.Survey.Resources?.SmallestQuota().Bytes ?? 0,
+    };
 
     /// <summary>Whether <see cref="Work"/> should be called again at once.</summary>
     public bool HasWork => _changed.Count > 0 && Leads && !replica.Time.HoldsWrites;

@@ -120,7 +120,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         _jobWaits = new JobWaits(state, _keys.Limit, _responder, options.OutstandingRequestsMax, IsLagging, clock);
         state.QueuesChanged = _jobWaits.Note;
         state.QueuesChanged += _keys.Note;
-        _consumers = new ConsumerMonitor(state, _keys.Limit, options.Id, clock, logger);
+        _consumers = new ConsumerMonitor(state, options.Id, clock, logger) { LookAhead = _keys.Limit };
     }
 
     /// <summary>Answers fetches, also those of the other threads of this process.</summary>

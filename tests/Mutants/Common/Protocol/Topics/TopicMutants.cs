@@ -130,6 +130,14 @@ internal static class TopicMutants
         FifoIgnoresRunningJobs = false,
         // A job whose lease has lapsed can still be settled after an older one of its partition was handed out.
         FifoKeepsLapsedReceipts = false,
+        // A FIFO queue hands out a job behind a boundary while one before it is not finished.
+        FifoIgnoresBoundaries = false,
+        // Messages behind a boundary enter the look-ahead while older ones of their keys are unread.
+        KeysCrossBoundaries = false,
+        // A queue hands out the oldest job of a key, such as a reopened one, while a newer one runs.
+        KeyIgnoresRunningJobs = false,
+        // A queue with order by key goes on before it knows the key of a reopened job.
+        UnknownKeysHoldNothing = false,
         // Retention removes unfinished jobs.
         UnfinishedJobsTrimmed = false,
         // An attempt whose lease has lapsed does not count.

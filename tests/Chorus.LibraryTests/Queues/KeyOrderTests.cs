@@ -1,0 +1,54 @@
+using Chorus.Common.Client;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+using Google.Protobuf;
+
+namespace Chorus.Tests.Queues;
+
+/// <summary>Hosted consumers with the option <see cref="HostedConsumerOptions.OrderByKey"/>.</summary>
+public sealed class KeyOrderTests : ConsumerTestBase
+{
+    private static readonly HostedConsumerOptions ByKey =
+        new() { Shared = true, OrderByKey = true, RetryDelay = TimeSpan.FromMilliseconds(1) };
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_failing_key_holds_up_no_other_and_keeps_its_order(bool grows)
+    {
+        await Jobs.CreateAsync(new TopicOptions());
+        for (int number = 0; number < 60; number++)
+        {
+            if (grows && number % 20 == 10)
+                await Jobs.ConfigureAsync(new() { Partitions = 2 + (number / 10) });
+            await Jobs.PublishAsync(number, new() { Key = $"{number % 6}" });
+        }
+
+        await StartAsync(HandleAsync, ByKey);
+        await UntilAsync(consumer => consumer is { Lag: 10, Jobs.ByKey.Holders: [{ Key: "1", Behind: 9 }] });
+        await Waiting.UntilAsync(() => Task.FromResult(Calls.Contains((1, 7))), "more than the default tries");
+        Gate.SetResult();
+        await UntilAsync(consumer => consumer.Lag == 0);
+
+        IEnumerable<int> done = (await ReadAsync("done")).Select(message => message.Value);
+        Assert.Equal(Enumerable.Range(0, 60).OrderBy(number => number % 6), done.OrderBy(number => number % 6));
+
+        Task HandleAsync(ReceivedMessage<int> job, KeyValueTransaction effects, CancellationToken token)
+        {
+            if (job.Value == 1 && !Gate.Task.IsCompleted)
+                throw new InvalidOperationException("not now");
+            effects.Publish("done", job.Value);
+            return Task.CompletedTask;
+        }
+    }
+
+    [Fact]
+    public void The_label_of_a_key_is_short_and_has_no_control_characters()
+    {
+        Assert.Equal(@"ä\u001b[2J\u202e\xff", LabelOf([.. "ä\e[2J\u202E"u8, 0xFF]));
+        Assert.Equal($"{new string('k', 64)}...", LabelOf([.. Enumerable.Repeat((byte)'k', 1_000)]));
+
+        static string LabelOf(byte[] key) =>
+            MessageKeys.LabelOf(new TopicMessage { Key = ByteString.CopyFrom(key) }.ToByteArray());
+    }
+}
