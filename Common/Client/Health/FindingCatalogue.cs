@@ -135,7 +135,7 @@ internal static class FindingCatalogue
 
     public static readonly FindingKind ConsumerAtLimit = Add(new(
         "consumer_at_limit", Severity.Critical, FindingSource.Server, "A limit stops a consumer or its producers.",
-        "A consumer has filled its topic or its dead-letter topic, or has too many open jobs.")
+        "A consumer has filled its topic or its dead-letter topic, or has too many open or held-up jobs.")
     {
         HoldsWait = false,
         Alert = "ChorusConsumerAtLimit",

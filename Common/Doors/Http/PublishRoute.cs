@@ -232,7 +232,8 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
     }
 
     // A transaction cannot name a producer, so with one each partition gets its own command.
-    private async Task<TopicResult[]> PublishAsync(IGrouping<int?, int>[] parts, TopicResult[] stored, TopicStep[] steps)
+    private async Task<TopicResult[]> PublishAsync(
+        IGrouping<int?, int>[] parts, TopicResult[] stored, TopicStep[] steps)
     {
         if (stored.Length == 0 && (steps.Length == 1 || steps[0].Producer.Length == 0))
         {

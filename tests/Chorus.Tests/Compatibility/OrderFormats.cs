@@ -1,3 +1,4 @@
+using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
@@ -10,8 +11,9 @@ internal static class OrderFormats
     public const string Directory = "with-boundary";
     public const string KeysDirectory = "with-order-by-key";
 
-    /// <summary>Of the key that all messages have.</summary>
-    public const ulong KeyHash = 1;
+    /// <summary>Of the key that all messages have, as this release computes it.</summary>
+    public static ulong KeyHash =>
+        MessageKeys.HashOf(TopicMessages.Parser.ParseFrom(Publish(1).Messages).Messages[0].ToByteArray());
 
     /// <summary>From index 3 on, a second apart. The last two follow the snapshot.</summary>
     public static byte[][] Commands() =>

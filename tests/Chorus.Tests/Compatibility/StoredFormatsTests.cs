@@ -155,9 +155,8 @@ public sealed class StoredFormatsTests : IDisposable
 
         Assert.Equal(StoredFormats.Expected(10, OrderFormats.KeysDirectory), $"{store.Digest:x16}");
         JobQueue queue = store.Topics.Find("jobs")!.Consumers["ledger"].Queue!;
-        ulong hash = MessageKeys.HashOf([0x0A, 3, .. "ann"u8]);
-        Assert.Equal(hash, Assert.Single(queue.Jobs).Info.KeyHash);
-        Assert.Equal([new WaitingMessage(1, hash)], queue.Waiting.Of(0));
+        Assert.Equal(OrderFormats.KeyHash, Assert.Single(queue.Jobs).Info.KeyHash);
+        Assert.Equal([new WaitingMessage(1, OrderFormats.KeyHash)], queue.Waiting.Of(0));
     }
 
     [Fact]

@@ -426,9 +426,6 @@ public sealed class JobRouteTests(DoorServers servers)
         Assert.Null((await PutAsync("""{"fifo": false}""", 200))["fifo"]);
         await PutAsync("{}", 201, "reader");
         await PutAsync("""{"fifo": true}""", 409, "reader");
-
-        Task<JsonNode> PutAsync(string body, int status, string name = "c") =>
-            servers.Http.PutAsync($"topic/{_topic}/consumer/{name}", new StringContent(body)).JsonAsync(status);
     }
 
     [Theory]
@@ -511,4 +508,7 @@ public sealed class JobRouteTests(DoorServers servers)
         Assert.True((int)response.StatusCode == status, $"{path}: {response.StatusCode} {text}");
         return JsonNode.Parse(text)!;
     }
+
+    private Task<JsonNode> PutAsync(string body, int status, string name = "c") =>
+        servers.Http.PutAsync($"topic/{_topic}/consumer/{name}", new StringContent(body)).JsonAsync(status);
 }

@@ -21,7 +21,7 @@ internal sealed record WorkerOptions(string Topic, string Consumer)
     /// <summary>How many jobs it holds at a time.</summary>
     public int Concurrency { get; init; } = 1;
 
-    /// <summary>The order that its queue must have, and with which it creates a missing one. None accepts any.</summary>
+    /// <summary>The order that its queue must have, and that a missing one gets. None accepts any.</summary>
     public JobOrder Order { get; init; }
 
     /// <summary>After this many attempts a job is a dead letter. For null, see <see cref="RetrySchedule"/>.</summary>

@@ -29,7 +29,7 @@ internal sealed class GrowthAdmission(Responder responder, TopicState state)
         responder.FailForVersion(
             target, Code.Refused,
             $"topic {topic.Name} has the FIFO queue {queue.Name}, whose order would not hold with more partitions. "
-                + $"That needs command version {CommandVersions.SafeDefaults}, which is not switched on in this cluster",
+                + $"That needs command version {CommandVersions.SafeDefaults}, which is not switched on here",
             "Upgrade all servers, Loggers and backup jobs, and then run: Client command-version "
                 + $"{CommandVersions.SafeDefaults} -yes");
         return false;
@@ -40,8 +40,8 @@ internal sealed class GrowthAdmission(Responder responder, TopicState state)
         var reply = new TopicReply
         {
             Failure = TopicReply.Types.Failure.Compacted,
-            Message = $"topic {topic.Name} is or was compacted, and with more partitions a newer message or a tombstone "
-                + "would no longer remove the older ones of its key; copy the messages to a new topic",
+            Message = $"topic {topic.Name} is or was compacted, and with more partitions a newer message or a "
+                + "tombstone would no longer remove the older ones of its key; copy the messages to a new topic",
         };
         responder.Reply(target, Code.ConditionFailed, reply.ToByteArray(), index: 0);
     }

@@ -11,7 +11,8 @@ namespace Chorus.Common.Store;
 /// many as there are jobs for, those first that have waited longest. Needs the lock of the state.
 /// </summary>
 internal sealed class JobWaits(
-    TopicState state, LookAheadLimit lookAhead, Responder responder, int requestsMax, Func<bool> isLagging, IClock clock)
+    TopicState state, LookAheadLimit lookAhead, Responder responder, int requestsMax, Func<bool> isLagging,
+    IClock clock)
 {
     private const long LookMicros = 20_000;
 

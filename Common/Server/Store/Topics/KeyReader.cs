@@ -19,6 +19,9 @@ internal sealed class KeyReader(
     // No further page is added to a step once its pages have this length.
     private const int StepBytes = 1 << 20;
 
+    // What a key takes of its record if it has a range of its own, with room for the rest of the step.
+    private const int RecordBytesPerKey = 64;
+
     private readonly ExtentReader _reader = new(port.Storage);
     private readonly Dictionary<JobQueue, Progress> _progress = [];
     private readonly HashSet<JobQueue> _changed = [];
@@ -41,6 +44,8 @@ internal sealed class KeyReader(
 
     // Two full takes, so that workers have jobs while the next step is under way.
     private static int OfferedEnough => JobRules.KeysPerStep / 2;
+
+    private ulong KeysMax => (ulong)Math.Min(JobRules.KeysPerStep, replica.Log.PayloadBytesMax / RecordBytesPerKey);
 
     private bool Leads => replica.Node.Role == Role.Leader && replica.Applier.AppliedTerm == replica.Node.Term;
 
@@ -155,7 +160,7 @@ internal sealed class KeyReader(
     {
         KeyOrder keys = queue.Keys!;
         if (keys.WithoutHash is { Info: var unknown })
-            return [PageOf(queue, unknown.Partition, unknown.Offset, count: (ulong)JobRules.KeysPerStep)];
+            return [PageOf(queue, unknown.Partition, unknown.Offset, KeysMax)];
         List<KeyPage> pages = [];
         if (keys.OfferedCount < OfferedEnough && Limit.HasRoom(queue))
             AddUnread(queue, progress, pages);
@@ -169,7 +174,7 @@ internal sealed class KeyReader(
     {
         Partition[] partitions = queue.Topic.Partitions;
         ulong share = (ulong)Math.Max(1, JobRules.LookAhead / partitions.Length);
-        ulong left = (ulong)JobRules.KeysPerStep;
+        ulong left = KeysMax;
         TopicBoundary? boundary = queue.UnreadBoundary;
         int bytes = 0;
         for (int i = 0; i < partitions.Length && left > 0 && bytes < StepBytes; i++)
@@ -198,6 +203,7 @@ internal sealed class KeyReader(
     {
         if (step.Keys.Count == 0 || !replica.Node.TransferTarget.IsNone
             || route.AddRoute(TopicCommand.Write(step)) is not { } command
+            || command.Length > replica.Log.PayloadBytesMax
             || !replica.Log.HasRoom(RecordHeader.SizeBytes + command.Length))
             return false;
         progress.LastStep = replica.Proposals.Append(

@@ -14,7 +14,7 @@ internal readonly struct FifoOrder
     private readonly JobQueue _queue;
     private readonly RepeatedField<ConsumerPosition> _positions;
 
-    // A job behind the boundary is running. That happens after a REOPEN, or if it was taken before the queue kept order.
+    // A job behind the boundary is running: after a REOPEN, or if it was taken before the queue kept order.
     private readonly bool _awaitsLaterJobs;
 
     public FifoOrder(JobQueue queue, RepeatedField<ConsumerPosition> positions)

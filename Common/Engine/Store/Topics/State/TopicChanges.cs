@@ -80,7 +80,8 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             case Kind.DeleteConsumer:
                 state.Delete(topic, topic.Consumers[step.Consumer]);
                 break;
-            case Kind.Commit or Kind.Join or Kind.Leave or Kind.Reset or Kind.Share or Kind.ShareFifo or Kind.ShareByKey:
+            case Kind.Commit or Kind.Join or Kind.Leave or Kind.Reset:
+            case Kind.Share or Kind.ShareFifo or Kind.ShareByKey:
                 ChangeConsumer(topic, step, result);
                 break;
             case Kind.Take or Kind.TakeFifo or Kind.TakeByKey:
