@@ -110,6 +110,8 @@ public sealed class QueueLimitTests : IDisposable
         Publish("ann", messages);
         _world.Do(Step(Kind.ShareByKey));
         _world.Do(Settle(Assert.Single(Take()), JobAction.Release));
+        // The small records of this log take few keys each.
+        _world.Cluster.Run(messages / 20);
     }
 
     private void LeaveFree(int bytes)
