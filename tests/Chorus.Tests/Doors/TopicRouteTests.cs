@@ -58,7 +58,7 @@ public sealed class TopicRouteTests(DoorServers servers) : IDisposable
         for (int round = 0; round < 3; round++)
         {
             await AskAsync($"POST {topic}/messages?batch", KeyedBatch(round));
-            await AskAsync($"PUT {topic}", $$"""{"partitions": {{3 + (2 * round)}}}""");
+            await GrowAsync(topic, 3 + (2 * round));
         }
 
         List<string> paged = [];
@@ -87,7 +87,7 @@ public sealed class TopicRouteTests(DoorServers servers) : IDisposable
         string topic = $"repeated-grown{lane.Length}";
         await AskAsync($"PUT {topic}", """{"partitions": 2}""", 201);
         JsonNode first = await AskAsync($"POST {topic}/messages?batch{lane}", KeyedBatch(0), key: "once");
-        await AskAsync($"PUT {topic}", """{"partitions": 7}""");
+        await GrowAsync(topic, 7);
 
         JsonNode repeat = await AskAsync($"POST {topic}/messages?batch{lane}", KeyedBatch(0), key: "once");
 
@@ -356,6 +356,12 @@ public sealed class TopicRouteTests(DoorServers servers) : IDisposable
 
     private static string KeyedBatch(int value) =>
         string.Join('\n', Enumerable.Range(0, 10).Select(key => $$"""{"key": "k{{key}}", "value": "{{value}}"}"""));
+
+    private async Task GrowAsync(string topic, int partitions)
+    {
+        await using var store = new KeyValueStore(new ChorusClientOptions { Servers = [servers.ClientAddress] });
+        await store.Topic(topic).ConfigureAsync(new() { Partitions = partitions });
+    }
 
     private async Task<JsonNode> RefusedAsync(string line, string? body, int status, string code)
     {
