@@ -147,6 +147,22 @@ public sealed class FifoStateTests
     }
 
     [Fact]
+    public void With_order_by_key_the_finding_names_the_key_that_a_failing_job_holds_up()
+    {
+        Write(Step(Kind.ShareByKey));
+        Write(new TopicStep(Step(Kind.NoteKeys)) { Keys = { new KeyRange { Partition = 1, KeyHashes = { 7, 7 } } } });
+        Settle(Assert.Single(Take(9).Jobs), JobAction.Release, HourMs);
+        var named = new KeyRange { Partition = 1, KeyHashes = { 7 }, Label = "ann" };
+        Write(new TopicStep(Step(Kind.NoteKeys)) { Keys = { named } });
+        Reload();
+
+        Finding finding = FindingAfterLongWait();
+
+        Assert.Equal(FindingCatalogue.PartitionHeld, finding.Kind);
+        Assert.Contains("job 0 of partition 1 has held up its key 'ann' in consumer c", finding.Advice);
+    }
+
+    [Fact]
     public void A_job_in_its_first_attempt_does_not_fail_the_check()
     {
         Write(Step(Kind.ShareFifo));

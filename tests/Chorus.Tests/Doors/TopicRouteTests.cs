@@ -359,7 +359,7 @@ public sealed class TopicRouteTests(DoorServers servers) : IDisposable
 
     private async Task GrowAsync(string topic, int partitions)
     {
-        await using var store = new KeyValueStore(new ChorusClientOptions { Servers = [servers.ClientAddress] });
+        await using var store = new KeyValueStore(Waiting.PatientOptions(servers.ClientAddress));
         await store.Topic(topic).ConfigureAsync(new() { Partitions = partitions });
     }
 

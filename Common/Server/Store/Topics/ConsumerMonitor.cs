@@ -146,7 +146,7 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         else if (consumer.Queue is { } queue)
         {
             seen.UseStalls(1)[0].Note(consumer.FinishedCount, !isPaused && queue.WaitingCount > 0, now);
-            seen.NoteKeyHolder(isPaused ? null : queue.Keys?.OldestHolder, now);
+            seen.NoteKeyHolders(isPaused ? null : queue.Keys?.Holders, now);
         }
         else
         {
@@ -210,13 +210,7 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
                 progress.StalledJob = position.Offset;
         }
         AddHolder(progress, consumer, stalls);
-        if (_observed.GetValueOrDefault(consumer) is { KeyHolder: { } holder } seen
-            && holder == consumer.Queue?.Keys?.OldestHolder)
-        {
-            progress.Holder = new JobPlace { Partition = holder.Info.Partition, Offset = holder.Info.Offset };
-            progress.HeldSeconds = (uint)((clock.MonotonicMicros - seen.KeyHeldSinceMicros) / SecondMicros);
-            progress.HeldKey = holder.Info.KeyLabel;
-        }
+        AddKeyHolder(progress, consumer);
         if (consumer.Queue?.Undelivered.MinBy(job => (job.Info.Offset, job.Info.Partition)) is { Info: var first })
         {
             progress.Undelivered = (uint)consumer.Queue.Undelivered.Count;
@@ -255,6 +249,16 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         progress.HoldsBoundary = progress.Holder is not null && consumer.NextBoundary is not null;
     }
 
+    private void AddKeyHolder(ConsumerProgress progress, Consumer consumer)
+    {
+        if (_observed.GetValueOrDefault(consumer)?.KeyHeldSinceMicros is not { Count: > 0 } held)
+            return;
+        (Job holder, long sinceMicros) = held.MinBy(one => one.Value);
+        progress.Holder = new JobPlace { Partition = holder.Info.Partition, Offset = holder.Info.Offset };
+        progress.HeldSeconds = (uint)((clock.MonotonicMicros - sinceMicros) / SecondMicros);
+        progress.HeldKey = holder.Info.KeyLabel;
+    }
+
     private sealed class Observation
     {
         public long AtMicros { get; set; }
@@ -268,17 +272,12 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
 
         public long LossQuietUntilMicros { get; set; } = long.MinValue;
 
-        /// <summary>See <see cref="KeyOrder.OldestHolder"/>.</summary>
-        public Job? KeyHolder { get; private set; }
+        /// <summary>When each job that holds up its key was first seen to; null without order by key.</summary>
+        public Dictionary<Job, long>? KeyHeldSinceMicros { get; private set; }
 
-        public long KeyHeldSinceMicros { get; private set; }
-
-        public void NoteKeyHolder(Job? holder, long nowMicros)
-        {
-            if (holder != KeyHolder)
-                KeyHeldSinceMicros = nowMicros;
-            KeyHolder = holder;
-        }
+        public void NoteKeyHolders(IEnumerable<Job>? holders, long nowMicros) => KeyHeldSinceMicros =
+            holders?.ToDictionary(
+                job => job, job => KeyHeldSinceMicros?.GetValueOrDefault(job, nowMicros) ?? nowMicros);
 
         /// <summary>Begins anew if their number has changed.</summary>
         public Stall[] UseStalls(int count)

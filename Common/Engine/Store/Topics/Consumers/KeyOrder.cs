@@ -57,8 +57,8 @@ internal sealed class KeyOrder
     /// <summary>The oldest job that holds up a key which has no label yet.</summary>
     public Job? WithoutLabel => _withoutLabel.Min;
 
-    /// <summary>The oldest job that holds up its key.</summary>
-    public Job? OldestHolder => _holders.Min;
+    /// <summary>The jobs that hold up their keys.</summary>
+    public IReadOnlySet<Job> Holders => _holders;
 
     /// <summary>The retries that may be handed out.</summary>
     public RetryLines Retries => new(_ready, _suspects);
