@@ -90,7 +90,10 @@ internal sealed class SalvageCommand(Terminal terminal, FolderArchive archive, b
                     FindBatches(extent, from, places);
                 }
             }
-            foreach (BatchPlace place in places.OrderBy(place => place.TimeMicros))
+            // The batches just before and after a boundary may have the same time.
+            TopicBoundary[] boundaries = [.. archive.TopicOf(topic.Key)?.Boundaries ?? []];
+            int Passed(BatchPlace place) => boundaries.Count(one => one.EndOf(place.Key.Partition) <= place.First);
+            foreach (BatchPlace place in places.OrderBy(place => place.TimeMicros).ThenBy(Passed))
             {
                 stop.ThrowIfCancellationRequested();
                 if (!TryPrint(place, restored.EndOf(place.Key.Files, place.Key.Partition)))

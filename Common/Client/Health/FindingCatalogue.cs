@@ -135,7 +135,7 @@ internal static class FindingCatalogue
 
     public static readonly FindingKind ConsumerAtLimit = Add(new(
         "consumer_at_limit", Severity.Critical, FindingSource.Server, "A limit stops a consumer or its producers.",
-        "A consumer has filled its topic or its dead-letter topic, or has too many open jobs.")
+        "A consumer has filled its topic or its dead-letter topic, or has too many open or held-up jobs.")
     {
         HoldsWait = false,
         Alert = "ChorusConsumerAtLimit",
@@ -386,9 +386,9 @@ internal static class FindingCatalogue
     });
 
     public static readonly FindingKind PartitionHeld = Add(new(
-        "partition_held", Severity.Warning, FindingSource.Server, "A message holds up its partition.",
-        "For 15 minutes a failing job of a FIFO queue, or one message of a running ordered consumer, has held up its "
-            + "partition. By default it is retried until it succeeds, or an operator gives it up.")
+        "partition_held", Severity.Warning, FindingSource.Server, "A message holds up its partition or its key.",
+        "For 15 minutes a failing job of a queue with order, or one message of a running ordered consumer, has held up "
+            + "its partition or its key. By default it is retried until it succeeds, or an operator gives it up.")
     {
         HoldsWait = false,
         Alert = "ChorusConsumerStalled",

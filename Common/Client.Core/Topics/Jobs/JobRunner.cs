@@ -214,7 +214,8 @@ internal sealed class JobRunner
         ChorusClientException? outage = null;
         try
         {
-            if (await _pages.ReadAsync(_options.Topic, job.Topic, job.Taken, job.Lost).ConfigureAwait(false)
+            if (await _pages.ReadAsync(_options.Topic, _options.Consumer, job.Topic, job.Taken, job.Lost)
+                .ConfigureAwait(false)
                 is { } message)
                 Start(() => GuardAsync(job, () => RunAsync(message, job)));
             else
@@ -222,7 +223,7 @@ internal sealed class JobRunner
         }
         catch (TopicException error) when (error.Error == TopicError.NoTopic)
         {
-            // The topic has got more partitions, and with them a new id, or it is gone.
+            // The topic has another id, or it is gone.
             job.Release(TimeSpan.Zero, usesAttempt: false);
         }
         catch (ChorusClientException error) when (TopicResponses.IsOutage(error))

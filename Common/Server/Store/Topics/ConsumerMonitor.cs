@@ -17,11 +17,14 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
     private const long LookMicros = 2 * SecondMicros;
     private const long RemindMicros = 600 * SecondMicros;
 
-    // Of the jobs that hold up the partitions of a FIFO queue, the status names this many.
+    // Of the jobs that hold up the partitions or the keys of a queue, the status names this many.
     private const int HoldersMax = 3;
 
     private readonly Dictionary<Consumer, Observation> _observed = [];
     private long _lookAtMicros;
+
+    /// <summary>How far queues with order by key may look ahead.</summary>
+    public LookAheadLimit LookAhead { get; init; } = new(state);
 
     /// <summary>Once a round of the loop.</summary>
     /// <param name="leads">Only the leader logs, because another replica may be applying old records.</param>
@@ -78,7 +81,7 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
             yield return full;
         foreach (JobQueue queue in topic.Queues)
         {
-            if (ConsumerLimits.OfOpenJobs(queue) is { } trouble)
+            if ((ConsumerLimits.OfOpenJobs(queue) ?? LookAhead.TroubleOf(queue)) is { } trouble)
                 yield return (topic.Consumers[queue.Name], trouble);
         }
     }
@@ -86,7 +89,7 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
     private static JobCounts? CountsOf(JobQueue? queue)
     {
         JobCounts? counts = queue?.Describe();
-        while (counts?.Fifo?.Holders is { Count: > HoldersMax } holders)
+        while ((counts?.Fifo?.Holders ?? counts?.ByKey?.Holders) is { Count: > HoldersMax } holders)
             holders.RemoveAt(holders.Count - 1);
         return counts;
     }
@@ -96,6 +99,7 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
     private static void ObserveFifo(JobQueue queue, Consumer consumer, Stall[] stalls, long now)
     {
         ulong allFinished = consumer.FinishedCount;
+        TopicBoundary? boundary = consumer.NextBoundary;
         foreach (ConsumerPosition position in consumer.Info.Positions)
         {
             ulong finished = position.Untaken - position.OpenJobs;
@@ -103,10 +107,15 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
             Job? head = queue.Find(position.Partition, position.Offset);
             bool isUnderWay = head is { Info.State: not JobState.Ready };
             bool hasWork = unfinished > (isUnderWay ? 1u : 0) || IsHeld(consumer, position);
+            hasWork &= !AwaitsBoundary(position, boundary);
             stalls[position.Partition].Note(
                 head is null ? allFinished : finished, hasWork && !queue.IsPaused, now, head?.Info.Offset);
         }
     }
+
+    // Such a partition is not stalled: the one that keeps the consumer from passing the boundary is.
+    private static bool AwaitsBoundary(ConsumerPosition position, TopicBoundary? boundary) =>
+        Math.Max(position.Offset, position.Delivered) >= boundary.EndOf((int)position.Partition);
 
     // Whether the oldest message is to blame if a partition stalls, and not the lack of a process. The cluster does not
     // hear of the failures of an ordered consumer, so there it is enough that a member owns the partition.
@@ -117,6 +126,10 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         return queue.IsFifo && queue.Find(position.Partition, position.Offset) is { } head
             && FifoOrder.HoldsUp(head.Info);
     }
+
+    // Kafka's consumers do not wait at a boundary.
+    private static TopicBoundary? BoundaryOfMembers(Consumer consumer) =>
+        consumer.Info.Members.Count > 0 ? consumer.NextBoundary : null;
 
     private static long NewestMicrosOf(Topic topic) =>
         topic.Partitions.Max(one => one.Extents.LastOrDefault()?.LastMicros) ?? 0;
@@ -133,15 +146,18 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         else if (consumer.Queue is { } queue)
         {
             seen.UseStalls(1)[0].Note(consumer.FinishedCount, !isPaused && queue.WaitingCount > 0, now);
+            seen.NoteKeyHolders(isPaused ? null : queue.Keys?.Holders, now);
         }
         else
         {
             // One message can hold up its partition while the others go on.
             Stall[] stalls = seen.UseStalls(consumer.Topic.Partitions.Length);
+            TopicBoundary? boundary = BoundaryOfMembers(consumer);
             foreach (Partition partition in consumer.Topic.Partitions)
             {
+                ConsumerPosition position = consumer.Info.Positions[partition.Number];
                 bool hasWork = !isPaused && consumer.LagOf(partition, state.IsArchived) > 0;
-                stalls[partition.Number].Note(consumer.Info.Positions[partition.Number].Offset, hasWork, now);
+                stalls[partition.Number].Note(position.Offset, hasWork && !AwaitsBoundary(position, boundary), now);
             }
         }
         seen.AtMicros = now;
@@ -190,10 +206,11 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
             if (stalls.Length > 1)
                 progress.StalledPartition = (uint)partition;
             ConsumerPosition position = consumer.Info.Positions[partition];
-            if (consumer.Queue is { IsFifo: true } && position.OpenJobs > 0)
+            if (consumer.Queue is { IsFifo: true } fifo && fifo.Find(position.Partition, position.Offset) is not null)
                 progress.StalledJob = position.Offset;
         }
         AddHolder(progress, consumer, stalls);
+        AddKeyHolder(progress, consumer);
         if (consumer.Queue?.Undelivered.MinBy(job => (job.Info.Offset, job.Info.Partition)) is { Info: var first })
         {
             progress.Undelivered = (uint)consumer.Queue.Undelivered.Count;
@@ -229,6 +246,17 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
             progress.Holder = new JobPlace { Partition = position.Partition, Offset = position.Offset };
             progress.HeldSeconds = seconds;
         }
+        progress.HoldsBoundary = progress.Holder is not null && consumer.NextBoundary is not null;
+    }
+
+    private void AddKeyHolder(ConsumerProgress progress, Consumer consumer)
+    {
+        if (_observed.GetValueOrDefault(consumer)?.KeyHeldSinceMicros is not { Count: > 0 } held)
+            return;
+        (Job holder, long sinceMicros) = held.MinBy(one => one.Value);
+        progress.Holder = new JobPlace { Partition = holder.Info.Partition, Offset = holder.Info.Offset };
+        progress.HeldSeconds = (uint)((clock.MonotonicMicros - sinceMicros) / SecondMicros);
+        progress.HeldKey = holder.Info.KeyLabel;
     }
 
     private sealed class Observation
@@ -243,6 +271,13 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         public ulong LoggedLost { get; set; }
 
         public long LossQuietUntilMicros { get; set; } = long.MinValue;
+
+        /// <summary>When each job that holds up its key was first seen to; null without order by key.</summary>
+        public Dictionary<Job, long>? KeyHeldSinceMicros { get; private set; }
+
+        public void NoteKeyHolders(IEnumerable<Job>? holders, long nowMicros) => KeyHeldSinceMicros =
+            holders?.ToDictionary(
+                job => job, job => KeyHeldSinceMicros?.GetValueOrDefault(job, nowMicros) ?? nowMicros);
 
         /// <summary>Begins anew if their number has changed.</summary>
         public Stall[] UseStalls(int count)

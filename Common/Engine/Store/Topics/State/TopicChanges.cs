@@ -34,7 +34,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
         switch (step.Kind)
         {
             case var kind when kind.IsPublish():
-                result.Partition = TopicConditions.PartitionOf(state, step, topic, index);
+                result.Partition = TopicConditions.PartitionOf(step, topic, index);
                 Publish(topic.Partitions[result.Partition], step, messages, result);
                 break;
             case var kind when kind.IsStage():
@@ -80,14 +80,18 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             case Kind.DeleteConsumer:
                 state.Delete(topic, topic.Consumers[step.Consumer]);
                 break;
-            case Kind.Commit or Kind.Join or Kind.Leave or Kind.Reset or Kind.Share or Kind.ShareFifo:
+            case Kind.Commit or Kind.Join or Kind.Leave or Kind.Reset:
+            case Kind.Share or Kind.ShareFifo or Kind.ShareByKey:
                 ChangeConsumer(topic, step, result);
                 break;
-            case Kind.Take or Kind.TakeFifo:
+            case Kind.Take or Kind.TakeFifo or Kind.TakeByKey:
                 QueueOf(topic, step).Take(step, index, timeMicros, result);
                 break;
             case Kind.Settle:
                 QueueOf(topic, step).Settle(step, timeMicros, result);
+                break;
+            case Kind.NoteKeys:
+                QueueOf(topic, step).NoteKeys(step);
                 break;
             case Kind.Wake:
                 QueueOf(topic, step).Wake(timeMicros, step.SparesLeases);
@@ -165,13 +169,14 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
     {
         ReadOnlySpan<byte> messages = all.Of(step);
         BatchSummary batch = batches.Dequeue();
-        if (step.Producer.Length > 0 && state.Producers.Find(partition, step.Producer) is { } known)
+        if (state.Producers.Find(partition, step) is { } known)
         {
             ulong last = known.Sequences[^1];
             if (step.Sequences[^1] <= last)
             {
                 result.Skipped = (uint)batch.Count;
-                if (Producers.OffsetOfRepeat(known, step, batch.Count) is { } offset)
+                result.Partition = known.Partition;
+                if (known.OffsetOfRepeat(step.Sequences, batch.Count) is { } offset)
                     result.Offset = offset;
                 return;
             }
@@ -253,15 +258,17 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
         }
         if (step.Kind.IsShare() && consumer.Queue is null)
             state.Share(topic, consumer);
-        if (step.Kind == Kind.ShareFifo && (isNew || step.Converts))
-            consumer.Info.Shared.Fifo = true;
+        if (step.Kind.Order() != JobOrder.None && (isNew || step.Converts))
+            consumer.Queue!.Order = step.Kind.Order();
         if (step.Kind == Kind.Join)
         {
             if (Renew(consumer, step) | RemoveMembers(consumer, leaving: ""))
                 consumer.Rebalance(index.Value);
             result.Paused = consumer.Info.Paused;
+            if (topic.Boundaries.Count > 0)
+                consumer.NoteDelivered(step);
             if (!result.Paused)
-                result.Assigned.Add(consumer.Info.Positions.Where(one => one.Owner == step.Member));
+                result.Assigned.Add(consumer.AssignmentOf(step.Member));
         }
         else if (step.Kind == Kind.Leave && RemoveMembers(consumer, step.Member))
             consumer.Rebalance(index.Value);
