@@ -108,6 +108,9 @@ internal sealed class LogFollower
     internal LogIndex HighestCommit =>
         Heard.Where(source => !source.HasWrongChain).Select(source => source.Commit).DefaultIfEmpty().Max();
 
+    /// <summary>Whether the named upstream lacks records that other sources had a second ago.</summary>
+    internal bool IsUpstreamBehind => _sources.All.Any(source => source.IsUpstream && _sources.IsBehind(source));
+
     /// <summary>What is wrong with each source, in words.</summary>
     internal string Troubles => _status.Troubles;
 

@@ -83,6 +83,9 @@ internal sealed class SourceTable(
     public bool IsHeard(FeedSource source, long nowMicros) =>
         source.HasSpoken && (!IsFeedSilent(source, nowMicros) || IsDelivering(source, nowMicros));
 
+    /// <summary>Whether a source lacks records that others had a while ago.</summary>
+    public bool IsBehind(FeedSource source) => source.Commit < _reference;
+
     /// <summary>Whether a part of a message has come from a source, on its feed or its transfer port.</summary>
     public bool IsReceiving(FeedSource source, long withinMicros = SourceSilence.PartMicros) =>
         inlet.IsReceiving(source.Who.FeedAddress, withinMicros)
@@ -251,8 +254,6 @@ internal sealed class SourceTable(
             return b.IsDetoured;
         return a.Rank != b.Rank ? a.Rank < b.Rank : a.Tie < b.Tie;
     }
-
-    private bool IsBehind(FeedSource source) => source.Commit < _reference;
 
     /// <summary>Notes how far the log is; what was noted before becomes what everybody must have by now.</summary>
     private void Sample(long nowMicros)

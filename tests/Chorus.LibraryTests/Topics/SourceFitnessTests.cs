@@ -5,32 +5,54 @@ namespace Chorus.Tests.Topics;
 
 public sealed class SourceFitnessTests
 {
+    private static readonly ArchiveSources Sources = new(["a", "replica"], []) { Upstream = "a", HearsReplica = true };
+
+    private readonly StreamWorld _world = new();
+    private readonly SourceFitness _fitness;
+
+    public SourceFitnessTests() => _fitness = new SourceFitness(_world.Start("b").Worker.Mirror, _world);
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void An_upstream_without_messages_is_kept_only_while_the_log_lags_too(bool isLogBehind)
+    public void An_upstream_without_messages_is_kept_only_while_its_log_lags_too(bool isLogBehind)
     {
-        var world = new StreamWorld();
-        var fitness = new SourceFitness(world.Start("b").Worker.Mirror, world);
-        var sources = new ArchiveSources(["a", "replica"], [])
-        {
-            Upstream = "a",
-            HearsReplica = true,
-            IsLogBehind = isLogBehind,
-        };
+        Stall(Sources with { IsUpstreamLogBehind = isLogBehind }, seconds: 8);
 
-        for (int second = 0; second < 8; second++)
+        Assert.Equal(isLogBehind, _fitness.IsUsable("a", isCutOff: true));
+    }
+
+    [Fact]
+    public void Short_lags_of_its_log_do_not_excuse_an_upstream_without_messages()
+    {
+        for (int burst = 0; burst < 3; burst++)
         {
-            fitness.Observe(sources, default);
-            fitness.Note("a", new TopicCatalog { IsCutOff = true }, isChosen: true);
-            world.Run(1_000);
+            Stall(Sources, seconds: 3);
+            Stall(Sources with { IsUpstreamLogBehind = true }, seconds: 1);
         }
 
-        Assert.Equal(isLogBehind, fitness.IsUsable("a", isCutOff: true));
+        Assert.False(_fitness.IsUsable("a", isCutOff: true));
+    }
 
-        // A log that begins to lag does not send the messages back.
-        fitness.Observe(sources with { IsLogBehind = true }, default);
-        fitness.Note("a", new TopicCatalog { IsCutOff = true }, isChosen: false);
-        Assert.Equal(isLogBehind, fitness.IsUsable("a", isCutOff: true));
+    [Fact]
+    public void The_messages_return_to_an_upstream_only_when_it_has_caught_up()
+    {
+        Stall(Sources, seconds: 8);
+        Stall(Sources with { IsUpstreamLogBehind = true }, seconds: 8);
+        Assert.False(_fitness.IsUsable("a", isCutOff: true));
+
+        _fitness.Note("a", new TopicCatalog(), isChosen: false);
+
+        Assert.True(_fitness.IsUsable("a", isCutOff: false));
+    }
+
+    private void Stall(ArchiveSources sources, int seconds)
+    {
+        for (int second = 0; second < seconds; second++)
+        {
+            _fitness.Observe(sources, default);
+            _fitness.Note("a", new TopicCatalog { IsCutOff = true }, isChosen: true);
+            _world.Run(1_000);
+        }
     }
 }

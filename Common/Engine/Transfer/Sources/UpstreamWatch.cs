@@ -1,6 +1,6 @@
 namespace Chorus.Common.Transfer;
 
-/// <summary>How far an upstream and its follower are, in records or in messages.</summary>
+/// <summary>How far an upstream and its follower are, in records.</summary>
 internal readonly record struct UpstreamProgress
 {
     /// <summary>Changes whenever the upstream gets something.</summary>
@@ -38,8 +38,7 @@ internal readonly record struct UpstreamProgress
 /// for the time of the patience, or keeps losing ground. <em>Away</em> ends when the upstream has caught up. It also
 /// ends when the upstream advances and the Logger does not catch up at the replicas, which shows that the link cannot
 /// carry both, or when both are receiving the same long record. That doubles the patience, so in the long run the link
-/// carries one copy. The recorder has one instance for the log, and the archive one for the messages. See "An upstream
-/// that is behind" in docs/design/copying.md.
+/// carries one copy. The messages follow the log. See "An upstream that is behind" in docs/design/copying.md.
 /// </para>
 /// </remarks>
 internal sealed class UpstreamWatch
@@ -121,9 +120,6 @@ internal sealed class UpstreamWatch
         _patienceMicros = Math.Min(2 * _patienceMicros, PatienceMicrosMax);
         return true;
     }
-
-    /// <summary>It was not called for a while, so that time says nothing about the upstream.</summary>
-    public void Forget() => _isAway = null;
 
     private bool IsReceiving(in UpstreamProgress progress, long nowMicros) =>
         nowMicros - progress.ReceivedAtMicros < StallMicros && !progress.IsUrgent && progress.OwnPosition != _tooSlowAt;

@@ -22,8 +22,8 @@ internal sealed record ArchiveSources(string[] Near, string[] Loggers)
     /// <summary>Whether a replica other than the upstream is heard.</summary>
     public bool HearsReplica { get; init; }
 
-    /// <summary>Whether the Logger's log lags, or may, so that the link has no room for a second copy.</summary>
-    public bool IsLogBehind { get; init; }
+    /// <summary>Whether the upstream's log lags, so that the recorder decides whether to leave it.</summary>
+    public bool IsUpstreamLogBehind { get; init; }
 
     /// <summary>Whether none is named only because the feeds are silent. An open stream then goes on.</summary>
     /// <remarks>
@@ -49,7 +49,6 @@ internal sealed class ArchiveLoop(
     // Longer than the recorder tries the replicas before it returns to its upstream.
     private const long TrialMicros = 8_000_000;
 
-    private readonly LogLag _lag = new();
     private volatile ArchiveSources _sources = ArchiveSources.None;
     private TopicTransferClient _client = null!;
     private volatile ArchiveWorker? _worker;
@@ -98,8 +97,6 @@ internal sealed class ArchiveLoop(
         IReadOnlyList<FollowSource> members = mayCopy ? recorder.Sources : [];
         string followed = FollowedByMessages(follower) ?? report.Source;
         bool hearsReplica = follower.Heard.Any(source => source.Role != FeedRole.Logger && !source.Who.IsPreferred);
-        _lag.Observe(
-            follower.Position.Index, follower.HighestCommit, follower.State, hearsReplica, clock.MonotonicMicros);
         ILookup<bool, string> isNear = members.Where(member => member.TransferAddress.Length > 0)
             .OrderBy(member => SourceOrder.RankOf(
                 SourcePurpose.Archive, new(member.IsLogger, IsPreferred: member.Id == followed)))
@@ -108,7 +105,7 @@ internal sealed class ArchiveLoop(
         {
             Upstream = members.FirstOrDefault(one => one.IsPreferred && one.Id == followed)?.TransferAddress,
             HearsReplica = hearsReplica,
-            IsLogBehind = _lag.IsBehind(clock.MonotonicMicros),
+            IsUpstreamLogBehind = follower.IsUpstreamBehind,
             IsOnlySilent = follower.State == FollowerState.Searching && recorder.Sources.Count > 0,
         };
         CompareSources(members, followed);

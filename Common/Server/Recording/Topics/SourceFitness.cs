@@ -5,11 +5,11 @@ using Chorus.Raft;
 
 namespace Chorus.Common.Hosting;
 
-/// <summary>Judges from their catalogs whether the sources of an archive are of use. Used by one thread.</summary>
+/// <summary>Finds out from their catalogs whether the sources of an archive deliver. Used by one thread.</summary>
 /// <remarks>
-/// A replica is of no use while it is cut off. A named upstream is also called cut off while it catches up after an
-/// outage, and leaving it then would jam the link, so an <see cref="UpstreamWatch"/> decides about that. See "An
-/// upstream that is behind" in docs/design/copying.md.
+/// The messages come from the source of the log, and only the recorder decides whether an upstream that is behind is
+/// left. This class covers what the recorder cannot see: a source that passes the log on, but not the messages. See
+/// "An upstream that is behind" in docs/design/copying.md.
 /// </remarks>
 internal sealed class SourceFitness(ArchiveMirror mirror, IClock clock)
 {
@@ -20,15 +20,37 @@ internal sealed class SourceFitness(ArchiveMirror mirror, IClock clock)
     // passes that on within a second.
     private const long RecordedMicros = 10_000_000;
 
-    private readonly UpstreamWatch _watch = new();
+    // How long an upstream whose archive alone is behind may bring no message, and the period of its trend.
+    private const long StallMicros = 5_000_000;
+    private const long TrendMicros = 20_000_000;
+
+    private readonly LagTrend _trend = new();
     private ArchiveSources _sources = ArchiveSources.None;
     private (string Source, long SinceMicros)? _cutOff;
-    private bool _hasLeftUpstream;
-    private bool _isUpstreamBehind;
+    private UpstreamArchive _upstream;
     private ulong _upstreamIndex;
+    private long _observedAtMicros = clock.MonotonicMicros;
+
+    // A clock that stands still while the recorder waits for the upstream, since its archive is not to blame then.
+    private long _blamedMicros;
+
+    // What this archive had when the upstream last brought a message or was level, by that clock.
+    private (ulong Copied, long AtMicros) _delivered;
 
     // The end of the log at the last sample and at the one before it.
     private (LogIndex Newer, LogIndex Older, long AtMicros) _recorded;
+
+    private enum UpstreamArchive
+    {
+        /// <summary>It has what the cluster has.</summary>
+        Level,
+
+        /// <summary>It is behind, and is waited for.</summary>
+        Behind,
+
+        /// <summary>It has stalled or kept losing ground, and is passed over until it is level.</summary>
+        Failing,
+    }
 
     /// <summary>Takes what the recorder knows.</summary>
     public void Observe(ArchiveSources sources, LogIndex recorded)
@@ -36,10 +58,12 @@ internal sealed class SourceFitness(ArchiveMirror mirror, IClock clock)
         long now = clock.MonotonicMicros;
         if (sources.Upstream is not null && sources.Upstream != _sources.Upstream)
         {
-            _hasLeftUpstream = _isUpstreamBehind = false;
             _upstreamIndex = 0;
-            _watch.Forget();
+            BecomeLevel();
         }
+        if (sources is { Upstream: not null, HearsReplica: true, IsUpstreamLogBehind: false })
+            _blamedMicros += now - _observedAtMicros;
+        _observedAtMicros = now;
         _sources = sources;
         if (now - _recorded.AtMicros >= RecordedMicros)
             _recorded = (recorded, _recorded.Newer, now);
@@ -53,37 +77,45 @@ internal sealed class SourceFitness(ArchiveMirror mirror, IClock clock)
         else if (isChosen && _cutOff?.Source != source)
             _cutOff = (source, clock.MonotonicMicros);
         if (source == _sources.Upstream)
-            JudgeUpstream(catalog);
+            NoteUpstream(catalog);
     }
 
     /// <summary>Whether a source is the upstream, and is waited for although it is behind.</summary>
     public bool IsCatchingUp(string source) =>
-        source == _sources.Upstream && _isUpstreamBehind && _sources.HearsReplica && !_hasLeftUpstream;
+        source == _sources.Upstream && _upstream == UpstreamArchive.Behind && _sources.HearsReplica;
 
     public bool IsUsable(string source, bool isCutOff)
     {
         if (source == _sources.Upstream)
-            return !_hasLeftUpstream;
+            return _upstream != UpstreamArchive.Failing || !_sources.HearsReplica;
         bool mayBeElecting =
             _cutOff?.Source == source && clock.MonotonicMicros - _cutOff.Value.SinceMicros < ElectionMicrosMax;
         return !isCutOff || mayBeElecting;
     }
 
-    private void JudgeUpstream(TopicCatalog status)
+    private void NoteUpstream(TopicCatalog status)
     {
         // Two Loggers that copy from each other both believe that they are up to date. Only the index shows that.
         _upstreamIndex = Math.Max(_upstreamIndex, status.Index);
-        _isUpstreamBehind = status.IsCutOff || _upstreamIndex < _recorded.Older.Value;
-        // Messages wait for their records. While those lag, another source would only take the link from them.
-        bool hasAlternative = _sources.HearsReplica && (_hasLeftUpstream || !_sources.IsLogBehind);
-        var progress = new UpstreamProgress
-        {
-            Position = status.Copied,
-            Lag = _isUpstreamBehind && hasAlternative ? Math.Max(1, status.Uncopied) : 0,
-            OwnPosition = mirror.Copied,
-            OwnLag = (ulong)mirror.Lag,
-        };
-        long now = clock.MonotonicMicros;
-        _hasLeftUpstream = _hasLeftUpstream ? !_watch.ShouldReturn(progress, now) : _watch.ShouldLeave(progress, now);
+        bool isBehind = status.IsCutOff || _upstreamIndex < _recorded.Older.Value;
+        if (!isBehind)
+            BecomeLevel();
+        else if (_upstream != UpstreamArchive.Failing)
+            _upstream = IsFailing(status) ? UpstreamArchive.Failing : UpstreamArchive.Behind;
+    }
+
+    private bool IsFailing(TopicCatalog status)
+    {
+        if (mirror.Copied != _delivered.Copied)
+            _delivered = (mirror.Copied, _blamedMicros);
+        bool losesGround = _trend.KeepsGrowing(status.Uncopied, TrendMicros, _blamedMicros);
+        return losesGround || _blamedMicros - _delivered.AtMicros >= StallMicros;
+    }
+
+    private void BecomeLevel()
+    {
+        _upstream = UpstreamArchive.Level;
+        _delivered = (mirror.Copied, _blamedMicros);
+        _trend.Reset();
     }
 }
