@@ -149,6 +149,8 @@ internal enum RunKind
     /// restart, and an upstream fails. Every lag must end, and no Logger may call itself diverged, give a message up,
     /// or leave an upstream that delivers. In other runs the link stays wide, and a Logger's log lags, hangs, has a gap
     /// or is cut, or references are wrong. Its messages must keep up, and cross the link only once again afterwards.
+    /// In yet others a disk fills, an archive is slow or has a limit, topics are deleted and created again, or the last
+    /// copy of a file is out of reach. No gap may be reported as copied, and a restore must have all that the log has.
     /// </summary>
     Site,
 }

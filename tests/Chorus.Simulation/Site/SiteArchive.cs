@@ -21,11 +21,12 @@ internal sealed class SiteArchive : ITopicSource
     private readonly TransferClientPort _requests;
     private readonly TransferClientPort _stream;
     private readonly ulong _firstId;
+    private long _busyUntilMicros;
 
     public SiteArchive(
         SimulationContext context, Machine machine, LogView view, SeededRandom random, Action<Action> guard)
     {
-        Files = new TopicArchive(machine.Storage, machine.Messages!, keepBytes: null);
+        Files = new TopicArchive(machine.Storage, machine.Messages!, context.Plan.Site!.KeepBytesOf(machine.Name));
         Divergence = new ArchiveDivergence(machine.Storage);
         var contact = new ArchiveContact(Files, Divergence, machine.Clock);
         _reads = new ArchiveReads(Files) { Freshness = () => contact.Judge(Loop!.Worker) };
@@ -49,6 +50,9 @@ internal sealed class SiteArchive : ITopicSource
 
     /// <summary>The newest of the recorder.</summary>
     public FollowingReport? Report { get; private set; }
+
+    /// <summary>How fast its thread writes messages; null if that takes no time.</summary>
+    public long? BytesPerSecond { get; set; }
 
     /// <summary>What its readers are told.</summary>
     public ArchiveFreshness Freshness => _reads.Freshness();
@@ -88,7 +92,15 @@ internal sealed class SiteArchive : ITopicSource
 
     private void Work()
     {
+        if (_clock.MonotonicMicros < _busyUntilMicros)
+        {
+            _thread.WakeAt(_clock.TrueTimeOf(_busyUntilMicros));
+            return;
+        }
+        long bytesBefore = Files.Bytes;
         long nextMicros = Loop.Work();
+        if (BytesPerSecond is { } rate)
+            _busyUntilMicros = _clock.MonotonicMicros + ((Files.Bytes - bytesBefore) * 1_000_000 / rate);
         // A real poller does not sleep while a socket has messages.
         if (_requests.HasMessages || _stream.HasMessages)
             nextMicros = Math.Min(nextMicros, _clock.MonotonicMicros + 1_000);

@@ -1,5 +1,6 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
+using Chorus.Simulation.Checks;
 using Chorus.Simulation.Nodes;
 using Chorus.Simulation.Topics;
 using Google.Protobuf;
@@ -23,7 +24,14 @@ internal sealed class SiteLoad
     // For large batches.
     private const string Bulk = "bulk";
 
+    // It is deleted and created again.
+    private const string Scratch = "scratch";
+
+    // Many times what the flushes and round trips of a write take, and less than any wait of a Logger.
+    private const long WriteMicrosMax = 100_000;
+
     private readonly SitePlan _plan;
+    private readonly FileLedger _files;
     private readonly TopicCaller _caller;
     private readonly TopicState _state;
     private int _periods;
@@ -34,6 +42,7 @@ internal sealed class SiteLoad
     {
         SimulationContext context = cluster.Context;
         _plan = plan;
+        _files = context.Files!;
         _caller = new TopicCaller(cluster, "load");
         _state = context.Applied.Store.Topics;
         _state.Sink = context.Files;
@@ -41,6 +50,12 @@ internal sealed class SiteLoad
     }
 
     public bool IsRunning { get; set; } = true;
+
+    /// <summary>Whether the steady stream is interrupted.</summary>
+    public bool IsPaused { get; set; }
+
+    /// <summary>The steady writes that begin from then on must be quick. The voters are sound meanwhile.</summary>
+    public long TimedFromMicros { get; set; } = long.MaxValue;
 
     /// <summary>Whether all its commands have been answered.</summary>
     public bool IsIdle => _unanswered == 0;
@@ -61,10 +76,18 @@ internal sealed class SiteLoad
         if (!IsRunning)
             return;
         _caller.Later(PeriodMicros, Run);
+        if (IsPaused)
+            return;
         string topic = (++_periods % 4) switch { 0 => Table, 1 => Jobs, _ => Events };
         int bytes = (int)(_plan.LoadBytesPerSecond * PeriodMicros / 1_000_000);
         bool isTransaction = _periods % 4 == 2;
-        _caller.Write(isTransaction ? Transact(topic, bytes) : Publish(topic, bytes), _ => { });
+        long sentAtMicros = _caller.NowMicros;
+        _caller.Write(isTransaction ? Transact(topic, bytes) : Publish(topic, bytes), reply =>
+        {
+            long tookMicros = _caller.NowMicros - sentAtMicros;
+            if (sentAtMicros >= TimedFromMicros && (reply is null || tookMicros > WriteMicrosMax))
+                throw new Violation("a Logger delays no write", $"one has taken {tookMicros} us, with reply {reply}");
+        });
         if (topic != Jobs)
             return;
         _caller.Later(PeriodMicros / 2, TrimJobs);
@@ -82,6 +105,32 @@ internal sealed class SiteLoad
         for (int sent = 0; sent < bytes; sent += batchBytes)
             _caller.Write(Publish(topic, batchBytes), _ => { });
     }
+
+    /// <summary>Publishes to a topic that keeps everything, in batches that are copied out of the log.</summary>
+    public void Import(int bytes)
+    {
+        const int BatchBytes = 50_000;
+        for (int sent = 0; sent < bytes; sent += BatchBytes)
+            _caller.Write(Publish(Bulk, BatchBytes), _ => { });
+    }
+
+    public void CreateScratchTopic() => Create(Kind.Create, Scratch, new TopicSettings { Partitions = 2 });
+
+    public void FillScratchTopic()
+    {
+        for (int count = 0; count < 3; count++)
+            _caller.Write(Publish(Scratch, 10_000), _ => { });
+    }
+
+    public void DeleteScratchTopic()
+    {
+        _unanswered++;
+        var delete = new TopicStep { Kind = Kind.Delete, Topic = Scratch, TopicId = _state.Find(Scratch)!.Id };
+        _caller.Write(TopicCommand.Write(delete), _ => _unanswered--);
+    }
+
+    /// <summary>Whether a file belongs to a topic that trims and is not compacted.</summary>
+    public bool IsOfPlainTopic(string file) => _state.FindByFiles(_files.KeyOf(file).Files)?.Name is Events or Jobs;
 
     public void PublishLargeBatch() => _caller.Write(Publish(Bulk, _plan.LargestBytes), _ => { });
 

@@ -44,9 +44,14 @@ internal sealed class SitePlan
         Loss = run.Pick("loss", [0, 0, 0.02]);
         Headroom = run.Pick("headroom", [1.3, 1.3, 1.6, 3]);
         LoadBytesPerSecond = run.Pick("load", [6_000, 12_000]);
+        // With less, the narrowest link that the product supports has more than the headroom.
+        if (run.Has("full link", 0.35))
+            LoadBytesPerSecond = 24_000;
         IdleTopics = run.Has("many topics", 0.15) ? 200 : 0;
         HasOldLoggers = Layout is SiteLayout.Chain or SiteLayout.Star && run.Has("old loggers", 0.15);
         HasFailingLogs = run.Has("failing logs", 0.25);
+        HasFailingArchives = !HasFailingLogs && !HasOldLoggers && run.Has("failing archives", 0.3);
+        KeepBytes = HasFailingArchives && run.Has("keep", 0.5) ? 200_000 : null;
         LargestBytes = HasFailingLogs ? 100_000 : run.Pick("largest batch", [100_000, 100_000, 300_000, 1_000_000]);
     }
 
@@ -76,6 +81,12 @@ internal sealed class SitePlan
     /// <summary>Whether the link stays wide, all logs are soon cut, and the run has <see cref="LogFaults"/>.</summary>
     public bool HasFailingLogs { get; }
 
+    /// <summary>Whether the link stays wide, and the run has <see cref="ArchiveFaults"/>.</summary>
+    public bool HasFailingArchives { get; }
+
+    /// <summary>The limit of the last Logger's archive; null if it has none.</summary>
+    public long? KeepBytes { get; }
+
     /// <summary>Whether the Loggers tell their followers only what those of 0.10.0 tell.</summary>
     public bool HasOldLoggers { get; }
 
@@ -96,8 +107,12 @@ internal sealed class SitePlan
         _ => "",
     };
 
+    /// <summary>The limit of a Logger's archive, by its name.</summary>
+    public long? KeepBytesOf(string logger) => logger == $"o{Loggers}" ? KeepBytes : null;
+
     public override string ToString() =>
         $"site {Layout}, {LoadBytesPerSecond} bytes a second, largest {LargestBytes}, {IdleTopics} idle topics; link "
         + $"{Headroom} times the need, delay {DelayMicros} us, queue {QueueMicros} us, loss {Loss}"
-        + (HasFailingLogs ? "; failing logs" : "") + (HasOldLoggers ? "; old Loggers" : "");
+        + (HasFailingLogs ? "; failing logs" : "") + (HasOldLoggers ? "; old Loggers" : "")
+        + (HasFailingArchives ? "; failing archives" : "") + (KeepBytes is null ? "" : "; the last has a limit");
 }

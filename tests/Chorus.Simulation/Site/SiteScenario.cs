@@ -80,6 +80,8 @@ internal sealed class SiteScenario
         Measure();
         if (_plan.HasFailingLogs)
             FailLogs();
+        else if (_plan.HasFailingArchives)
+            FailArchives();
         else
             StrainLink();
         _load.IsRunning = false;
@@ -114,6 +116,7 @@ internal sealed class SiteScenario
         // A new stream begins with the whole catalog, which is no part of the steady state.
         Await("the messages follow the log", SlackMicros, () => _cluster.Loggers.All(StreamsFromFollowed));
         AwaitNoLag("the Loggers begin", _watches, SlackMicros);
+        _load.TimedFromMicros = Now;
     }
 
     private void Route(SimulatedLogger logger, SharedLink link)
@@ -145,6 +148,13 @@ internal sealed class SiteScenario
         SiteWatch[] behindLink = [.. _watches.Where(watch => BehindLink.Contains(watch.Logger))];
         var faults = new LogFaults(_cluster, _load, _link.Tap, behindLink, Pass);
         for (int count = 1 + _random.Next(2); count > 0; count--)
+            faults.Cause();
+    }
+
+    private void FailArchives()
+    {
+        var faults = new ArchiveFaults(_cluster, _load, _link.Tap, _watches, Pass);
+        for (int count = 1 + _random.Next(3); count > 0; count--)
             faults.Cause();
     }
 
@@ -284,6 +294,7 @@ internal sealed class SiteScenario
         Owe(400_000);
         Pass(_random.Pick([Second, 6 * Second]));
         long readMicros = _random.Pick([0, Second]);
+        _load.TimedFromMicros = long.MaxValue;
         foreach (SimulatedNode voter in Voters)
         {
             voter.LosePower();
@@ -298,6 +309,8 @@ internal sealed class SiteScenario
         foreach (SimulatedNode voter in Voters)
             voter.Pace.ReadMicros = 0;
         Await("there is a leader", SlackMicros, () => _cluster.Leader is not null);
+        // The load has to find that leader, and the others have to catch up.
+        _load.TimedFromMicros = Now + (10 * Second);
     }
 
     private void RestartLogger()

@@ -1,5 +1,6 @@
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
+using Chorus.Common.Replica;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Nodes;
 using Chorus.Simulation.Topics;
@@ -38,11 +39,19 @@ internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
     /// <summary>Whether it has lost its disk, so that it cannot have the messages that were deleted before.</summary>
     public bool WasWiped { get; set; }
 
+    /// <summary>The files that no source within its reach has had for a while, so that it may have a gap.</summary>
+    public HashSet<string> Hidden { get; } = [];
+
+    /// <summary>Whether its archive removes old files.</summary>
+    public bool HasLimit => LimitBytes is not null;
+
     /// <summary>How often references have failed in its present process.</summary>
     public long ReferenceFailures => logger.Process?.Archive!.Loop.Waiting.Policy.FailuresTotal ?? 0;
 
     /// <summary>When its log last grew.</summary>
     public long AdvancedAtMicros { get; private set; }
+
+    private long? LimitBytes => _context.Plan.Site!.KeepBytesOf(logger.Name);
 
     /// <summary>The present end of the log and of each partition.</summary>
     public static Position EndOf(SimulationContext context) => new(
@@ -54,6 +63,9 @@ internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
     public bool HasReached(Position position) => logger.Reached >= position.Index && HasMessages(position);
 
     public bool HasMessages(Position position) => Lacks(position) == 0;
+
+    /// <summary>Whether it has all of a file.</summary>
+    public bool Has(string name) => _context.Files!.IsWhole(logger.Messages!, name, isDurable: false);
 
     /// <summary>Whether it tells operators or readers that it has been in touch with the cluster lately.</summary>
     public bool ClaimsContactWithin(long micros) => _archive is not null && (_archive.Report?.State == "live"
@@ -74,10 +86,10 @@ internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
         if (_archive.Divergence.IsDiverged)
             throw new Violation("a verdict needs a fresh answer", $"{logger.Name} calls itself diverged");
         // The replicas have room for all trimmed files that a Logger has not copied.
-        if (worker.Mirror.LostTotal > 0 && !WasWiped)
+        if (worker.Mirror.LostTotal > 0 && !WasWiped && Hidden.Count == 0)
             throw new Violation("a gap needs proof", $"{logger.Name} gives up {worker.Mirror.LostTotal} messages");
         if (worker.DurableIndex > _reported)
-            CheckReport(worker.DurableIndex);
+            CheckReport(worker.Copied);
         CheckUpstream();
         if (logger.Reached != _reached)
             AdvancedAtMicros = _context.Events.Now;
@@ -89,8 +101,23 @@ internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
     {
         foreach (string name in _context.Files!.Names.Where(IsOwed))
         {
-            if (!_context.Files.IsWhole(logger.Messages!, name, isDurable: false))
+            if (!Has(name))
                 throw new Violation("a Logger has all messages", $"{logger.Name} lacks {name}, or a part of it");
+        }
+    }
+
+    /// <summary>Beyond its limit, an archive keeps only the last file of each partition that the cluster has.</summary>
+    public void CheckLimit()
+    {
+        TopicArchive archive = _archive!.Files;
+        if (LimitBytes is not { } limit || archive.Bytes <= limit)
+            return;
+        TopicState topics = _context.Applied.Store.Topics;
+        if (archive.Partitions.FirstOrDefault(one => one.Extents.Count > 0 && topics.FindByFiles(one.Files) is null)
+            is { } deleted)
+        {
+            throw new Violation(
+                "a limit holds", $"{logger.Name} has {archive.Bytes} bytes, and keeps {deleted.Extents[0].Key}");
         }
     }
 
@@ -108,21 +135,34 @@ internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
         return partition is null ? 1 + (long)end.First : Math.Max(0, (long)end.First - (long)partition.Next);
     });
 
-    private bool IsOwed(string name) => !WasWiped || _context.Files!.TrimmedAt(name) == 0;
+    private bool IsOwed(string name) => !HasLimit && (!WasWiped || _context.Files!.TrimmedAt(name) == 0);
 
-    private void CheckReport(ulong index)
+    private void CheckReport(CopyReport report)
     {
-        _reported = index;
+        ulong index = _reported = report.Index.Value;
         FileLedger files = _context.Files!;
         foreach (string name in files.Names.Where(name => IsOwed(name) && !_reportedFiles.Contains(name)))
         {
             ulong trimmedAt = files.TrimmedAt(name);
             if (trimmedAt == 0 || trimmedAt > index)
                 continue;
-            if (!files.IsWhole(logger.Messages!, name, isDurable: true))
+            if (files.IsWhole(logger.Messages!, name, isDurable: true))
+                _reportedFiles.Add(name);
+            else if (!Hidden.Contains(name))
                 throw new Violation("a report covers what is durable", $"{logger.Name} reports {index}: {name}");
-            _reportedFiles.Add(name);
+            else if (!report.Gaps.Any(gap => gap.Overlaps(RangeOf(files.KeyOf(name)))))
+                throw new Violation("no gap is reported as copied", $"{logger.Name} reports {index}: {name}");
         }
+    }
+
+    // The offsets from the beginning of a file to that of the next.
+    private ReportedGap RangeOf(ExtentKey key)
+    {
+        FileLedger files = _context.Files!;
+        ulong until = files.Names.Select(files.KeyOf)
+            .Where(next => next.Files == key.Files && next.Partition == key.Partition && next.First > key.First)
+            .Select(next => next.First).Append(ulong.MaxValue).Min();
+        return new ReportedGap(key.Files, key.Partition, key.First, until);
     }
 
     private void CheckUpstream()

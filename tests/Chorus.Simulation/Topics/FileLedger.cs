@@ -23,7 +23,7 @@ internal sealed class FileLedger(SimulationContext context) : IMessageSink
         ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages, BatchCopies copies)
     {
         if (!_files.TryGetValue(key.FileName, out Content? file))
-            _files[key.FileName] = file = new Content();
+            _files[key.FileName] = file = new Content { Key = key };
         file.Bytes.Write(header);
         file.Bytes.Write(messages);
         file.HasCompressed |= CompressedBatch.Begins(messages);
@@ -63,6 +63,17 @@ internal sealed class FileLedger(SimulationContext context) : IMessageSink
     public bool IsWhole(SimulatedStorage storage, string name, bool isDurable) =>
         StoredExtents.Read(storage, name, isDurable) is { } stored
         && _files[name].Bytes.WrittenSpan.SequenceEqual(stored);
+
+    /// <summary>Whether a folder has exactly what was written to a file up to an index.</summary>
+    public bool IsAsAt(SimulatedStorage storage, string name, ulong index)
+    {
+        Content file = _files[name];
+        int bytes = file.Lengths.FindLast(length => length.Index <= index).Bytes;
+        return file.Bytes.WrittenSpan[..bytes].SequenceEqual(StoredExtents.Read(storage, name, isDurable: false));
+    }
+
+    /// <summary>Names the partition and the first offset of a file.</summary>
+    public ExtentKey KeyOf(string name) => _files[name].Key;
 
     /// <summary>The index of the command that has removed a file; 0 if it is kept.</summary>
     public ulong TrimmedAt(string name) => _files[name].TrimmedAt;
@@ -155,6 +166,8 @@ internal sealed class FileLedger(SimulationContext context) : IMessageSink
 
     private sealed class Content
     {
+        public required ExtentKey Key { get; init; }
+
         public ArrayBufferWriter<byte> Bytes { get; } = new();
 
         public List<(ulong Index, int Bytes)> Lengths { get; } = [];

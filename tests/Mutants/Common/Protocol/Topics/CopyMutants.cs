@@ -40,6 +40,16 @@ internal static class CopyMutants
         StoppedLogAwaited = false,
         // The replicas hear that messages are copied before those are flushed.
         CopyReportedBeforeFlush = false,
+        // The replicas hear that messages are copied which the Logger has gone on without.
+        GapsReportedAsCopied = false,
+        // A Logger takes the topics that its upstream lists as deleted for living ones.
+        UpstreamDeletionsIgnored = false,
+        // A log that is complete and quiet counts as stopped while the archive writes a backlog.
+        QuietLogCountsAsStopped = false,
+        // A restore takes only the messages of living topics from the log.
+        HeirLacksDeletedTopics = false,
+        // The messages stay with an upstream whose log is level, although its archive stands still.
+        StalledArchiveKept = false,
         // A source that has failed once is not tried again.
         SourcesNeverRetried = false;
 }
