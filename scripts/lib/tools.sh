@@ -47,7 +47,7 @@ has() {
       has namespaces && has linker && has qemu-system-x86_64 && has debootstrap && has mkfs.ext4 && has ssh &&
         apt-cache show linux-image-cloud-amd64 ;;
     docker-engine) has image-tools && PATH=$PATH:/usr/sbin command -v dockerd ;;
-    containers) has minio && has linker && has systemd-nspawn && has debootstrap && has ssh ;;
+    containers) has minio && has linker && has systemd-nspawn && has debootstrap && has ssh && has faketime ;;
     linker) [ -z "$(native_obstacle)" ] ;;
     small-disk) unshare -m true || unshare -rm true ;;
     *) command -v "$1" ;;
@@ -100,7 +100,7 @@ install_tool() {
     browser) apt_install chromium nginx-light kcat openssl python3-jwt python3-cryptography ;;
     emulator) apt_install qemu-system-x86 debootstrap e2fsprogs openssh-client gcc libc6-dev && apt-get update ;;
     docker-engine) bring image-tools && apt_install docker.io tini ;;
-    containers) bring minio linker && apt_install systemd-container debootstrap openssh-client ;;
+    containers) bring minio linker && apt_install systemd-container debootstrap openssh-client faketime ;;
     linker) apt_install gcc libc6-dev ;;
     go) apt_install golang-go ;;
     wine) apt_install wine wine64 ;;

@@ -1,10 +1,13 @@
 """What happens to machines and folders without the operator's wish."""
 
+import re
 import shutil
+from pathlib import Path
 
 import invariants
-from machines import Violation
-from procedures import forget_recordings_on, when
+from machines import Violation, wait_until, without_ssh
+from procedures import admit, can_restore, collect, forget_recordings_on, restore, token_of, when
+from world import Cluster
 
 
 def off_machines(world, cluster):
@@ -65,7 +68,61 @@ def has_old_copy(world, cluster):
 def use_old_copy(world, cluster):
     copy = cluster.copies.pop()
     before = invariants.settings_of(world, copy)
-    outcome = world.try_tool(type(cluster)(copy, {}, has_bucket=False), "push", "-wait", 5)
+    outcome = world.try_tool(Cluster(copy, {}, has_bucket=False), "push", "-wait", 5)
     after = invariants.settings_of(world, copy)
     if outcome.code == 0 or after[1] != before[1]:
         raise Violation(f"advice works: an old copy of the folder has changed the machines: {outcome.text}")
+
+
+def can_fork(world, cluster):
+    return cluster.is_whole and cluster.is_pushed and len(cluster.machines) > 1 and cluster.recording is None
+
+
+@when(can_fork)
+def fork_folder(world, cluster):
+    """Two copies of the folder each reach other machines. The one with the revocation has the shorter history."""
+    admit(world, cluster)
+    caller = cluster.callers.pop()
+    other = Cluster(world.new_name("copy"), {}, has_bucket=False)
+    world.say(f"cp -a {cluster.name} {other.name}")
+    shutil.copytree(cluster.name, other.name)
+    apart, *rest = world.random.sample(cluster.machines, len(cluster.machines))
+    world.client("access", "revoke", caller, *cluster.keyring)
+    world.say(f"# ssh does not reach {apart.name}")
+    with without_ssh([apart]):
+        world.try_tool(cluster, "push", "-wait", 5)
+    world.say(f"# ssh reaches only {apart.name}")
+    with without_ssh(rest):
+        for _ in range(2):
+            world.try_tool(other, "admit", world.new_name("caller"), "-role", "reader", "-wait", 5)
+    collect(world, cluster)
+    cluster.revoked.append(token_of(caller))
+
+
+@when(lambda world, cluster: cluster.is_whole and cluster.is_pushed and cluster.is_reachable)
+def use_wrong_clock(world, cluster):
+    """The command may refuse or succeed, but the application must go on working."""
+    world.try_at_wrong_time(cluster, world.random.choice(["+3d", "+400d", "-3d"]), "push", "-renew", "-wait", 20)
+
+
+def cluster_ids_in(cluster):
+    return re.findall(r"^cluster_id=.*", Path(cluster.name, "plan").read_text(), re.MULTILINE)
+
+
+@when(lambda world, cluster: len(cluster.nodes) == 1 and can_restore(world, cluster))
+def erase_only_voter(world, cluster):
+    """It founds a second cluster, which a mere look must not take for the plan's. Then the operator restores."""
+
+    def erase():
+        (node,) = cluster.nodes
+        world.tool(cluster, "list")
+        known = cluster_ids_in(cluster)
+        erase_data = f"rm -rf /var/lib/chorus/{node} /var/lib/chorus-founded"
+        unit = f"chorus@{node}"
+        world.ssh(cluster.servers[node], f"systemctl stop {unit} && {erase_data} && systemctl start {unit}")
+        wait_until(lambda: "leader" not in world.ask("status", *cluster.keyring).output and f"{node} does not lead")
+        world.try_tool(cluster, "list")
+        if not known or cluster_ids_in(cluster) != known:
+            raise Violation(f"success is true: list has changed {known} in the plan to {cluster_ids_in(cluster)}")
+
+    restore(world, cluster, mishap=erase)

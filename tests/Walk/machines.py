@@ -5,11 +5,13 @@ import shutil
 import socket
 import subprocess
 import time
+from contextlib import contextmanager
 from pathlib import Path
 
 TREE = Path(os.environ["MACHINES_TREE"])
 CGROUPS = Path("/run/cgroups")
 PATIENCE_SECONDS = 180
+UNREACHABLE = Path("unreachable").absolute()
 
 # systemd-nspawn takes the cgroup in which it runs for its own, and must see no other hierarchy.
 BOOT = """
@@ -17,6 +19,13 @@ echo $$ >"$1/cgroup.procs" && exec unshare --mount --cgroup --pid --fork --mount
   umount -l /sys/fs/cgroup; mount -t cgroup2 none /sys/fs/cgroup &&
   exec systemd-nspawn -b -D "$1" -M "$2" --register=no --keep-unit --console=passive --resolv-conf=off \
     --timezone=off --link-journal=no --network-namespace-path="/run/netns/$2"' - "$2" "$3"
+"""
+
+SSH = """#!/bin/sh
+while read -r login; do
+  case " $* " in *" $login "*) echo "ssh: connect to host $login port 22: No route to host" >&2; exit 255 ;; esac
+done <"{list}"
+exec {ssh} -F "{settings}" "$@"
 """
 
 
@@ -39,12 +48,23 @@ def call(*words):
     subprocess.run([str(word) for word in words], check=True)
 
 
+@contextmanager
+def without_ssh(machines):
+    """The operator cannot log in to some machines meanwhile. Their servers go on."""
+    UNREACHABLE.write_text("".join(f"{machine.login}\n" for machine in machines))
+    try:
+        yield
+    finally:
+        UNREACHABLE.write_text("")
+
+
 class Machine:
     def __init__(self, number, network):
         self.name = f"host{number}"
         self.address = f"10.0.0.1{number}"
         self.login = f"{'deploy' if number % 3 == 2 else 'root'}@{self.name}"
         self.has_name = number % 2 == 0
+        self.umask = "077" if number % 4 < 2 else "022"
         self.root = Path(self.name, "root").absolute()
         self._cgroup = network.cgroup / self.name
         self._container = None
@@ -131,6 +151,8 @@ class Machine:
         # Nothing here outlives the test, so its flushes need not reach the disk.
         layers = f"lowerdir={TREE}/tree,upperdir={self.name}/changes,workdir={self.name}/work,volatile"
         call("mount", "-t", "overlay", "-o", layers, self.name, self.root)
+        for home in ("root", "home/deploy"):
+            (self.root / home / ".bashrc").write_text(f"umask {self.umask}\n")
 
     def _ip(self, *words):
         call("ip", "-n", self.name, *words)
@@ -152,7 +174,8 @@ class Network:
         Path("ssh_config").write_text("\n".join(settings))
         ssh = Path("tools", "ssh").absolute()
         ssh.parent.mkdir()
-        ssh.write_text(f'#!/bin/sh\nexec {shutil.which("ssh")} -F "{Path("ssh_config").absolute()}" "$@"\n')
+        UNREACHABLE.touch()
+        ssh.write_text(SSH.format(list=UNREACHABLE, ssh=shutil.which("ssh"), settings=Path("ssh_config").absolute()))
         ssh.chmod(0o755)
         os.environ["PATH"] = f"{ssh.parent}:{os.environ['PATH']}"
 

@@ -28,6 +28,10 @@ def unit_of(server):
     return f"{'chorus' if server.startswith('node') else 'chorus-logger'}@{server}"
 
 
+def token_of(caller):
+    return Path(f"{caller}-keys/token").read_text().strip()
+
+
 def forget_recordings_on(world, machine):
     for cluster in world.living:
         if cluster.recording and cluster.recording.machine is machine:
@@ -95,6 +99,9 @@ def found(world, size, has_logger):
     is_logger_apart = has_logger and len(world.unused()) > size and world.random.random() < 0.5
     machines = take_machines(world, size + is_logger_apart)
     world.clusters.append(cluster)
+    if world.random.random() < 0.5:
+        # As for a volume. Root's umask decides who can pass its parent.
+        world.ssh(machines[0], "mkdir -p /var/lib/chorus/node0")
     boot_on(world, cluster, machines, size, has_logger)
     world.tool(cluster, "admit", "app", "-role", "writer", "-out", cluster.application)
     write(world, cluster)
@@ -137,6 +144,7 @@ def write(world, cluster):
 
 @when(lambda world, cluster: cluster.is_whole and cluster.is_recorded, 2)
 def trim(world, cluster):
+    write(world, cluster)
     world.client("wait", "-lag", 0, "-time", 180, *cluster.keyring)
     world.client("topic", "trim", "orders", "-before", "end", *cluster.keyring, "-timeout", 120)
     cluster.trimmed = cluster.published
@@ -166,7 +174,7 @@ def revoke(world, cluster):
     caller = cluster.callers.pop()
     world.client("access", "revoke", caller, *cluster.keyring)
     if push(world, cluster):
-        cluster.revoked.append(Path(f"{caller}-keys/token").read_text().strip())
+        cluster.revoked.append(token_of(caller))
 
 
 @when(lambda world, cluster: cluster.is_whole)
@@ -359,6 +367,27 @@ def move_logger(world, cluster):
     cluster.servers[new] = machine
 
 
+@when(lambda world, cluster: cluster.is_whole and cluster.is_reachable and world.unused())
+def move_node(world, cluster):
+    """Adds a node and removes another. The application's folder is updated only if the tool insists."""
+    old = world.random.choice(cluster.nodes)
+    number = 1 + max(int(node.removeprefix("node")) for node in cluster.nodes)
+    (machine,) = take_machines(world, 1)
+    world.tool(cluster, "launch", number, "-host", machine.line, "-wait", 300)
+    cluster.servers[f"node{number}"] = machine
+    world.client("wait", "-voters", len(cluster.nodes), "-time", 300, *cluster.keyring)
+    if len(cluster.nodes) == 2:
+        outcome = world.try_tool(cluster, "remove", old, "-yes", "-wait", 300)
+        if outcome.code != 0:
+            hand_out(world, cluster)
+    remove(world, cluster, old)
+    if cluster.servers_on(cluster.servers[old]) == [old]:
+        leave(world, cluster, cluster.servers[old])
+    del cluster.servers[old]
+    wait_until(lambda: invariants.find_loss(world, cluster))
+    hand_out(world, cluster)
+
+
 @when(lambda world, cluster: cluster.is_whole and has_no_guests(world, cluster))
 def change_address(world, cluster):
     of_nodes = {cluster.servers[node] for node in cluster.nodes}
@@ -377,7 +406,7 @@ def change_address(world, cluster):
 
 
 @when(lambda world, cluster: cluster.is_reachable and (cluster.recording is None or cluster.is_recorded))
-def lose_folder(world, cluster):
+def collect(world, cluster):
     world.say(f"rm -r {cluster.name}")
     shutil.rmtree(cluster.name)
     cluster.copies.clear()
@@ -424,15 +453,34 @@ def can_restore(world, cluster):
     return cluster.is_whole and keeps_names and (cluster.logger is None or cluster.is_recorded)
 
 
-@when(can_restore, 2)
-def restore(world, cluster):
+def prepare_source(world, cluster):
+    """Returns what a restore reads; None for the Logger's folder, which is copied when the cluster has ended."""
+    if cluster.is_recorded:
+        trim(world, cluster)
     if cluster.has_bucket:
         wait_until(lambda: find_upload_lag(world, cluster))
-        source = BUCKET
-    else:
-        source = world.new_name("backup")
-        world.client("backup", "-out", source, *cluster.keyring, "-timeout", 120)
-        cluster.oldest = cluster.trimmed
+        return BUCKET
+    if cluster.logger:
+        world.client("wait", "-lag", 0, "-time", 180, *cluster.keyring)
+        return None
+    source = world.new_name("backup")
+    world.client("backup", "-out", source, *cluster.keyring, "-timeout", 120)
+    return source
+
+
+def copy_recording(world, cluster):
+    machine = cluster.servers[cluster.logger]
+    folder = f"var/lib/chorus/{cluster.logger}/{cluster.logger}"
+    copy = world.new_name("recording")
+    world.say(f"cp -r {machine.name}:/{folder} {copy}")
+    shutil.copytree(machine.root / folder, copy)
+    return copy
+
+
+@when(can_restore, 2)
+def restore(world, cluster, mishap=lambda: None):
+    source = prepare_source(world, cluster)
+    mishap()
     size = len(cluster.nodes)
     has_logger = cluster.logger is not None
     if len(world.unused()) >= size and world.random.random() < 0.5:
@@ -441,8 +489,10 @@ def restore(world, cluster):
             world.say(f"# {machine.name} is lost")
             machine.cut_power()
             leave(world, cluster, machine)
+        source = source or copy_recording(world, cluster)
     else:
         world.tool(cluster, "shutdown", "-yes")
+        source = source or copy_recording(world, cluster)
         machines = cluster.machines
         for machine in machines:
             for server in cluster.servers_on(machine):
@@ -458,6 +508,8 @@ def restore(world, cluster):
         if guest.recording:
             guest.recording.is_current = False
     outcome = boot_on(world, cluster, machines, size, has_logger, "-from", source)
+    if not has_logger:
+        accept_loss(cluster, outcome)
     if cluster.recording:
         cluster.recording.is_member = False
         cluster.has_outlived_recording = True

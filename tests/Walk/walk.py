@@ -2,6 +2,7 @@
 
 import os
 import sys
+from collections import Counter
 from pathlib import Path
 
 import events  # noqa: F401 (it registers its steps)
@@ -12,6 +13,9 @@ from machines import Network, Violation
 from world import World
 
 MACHINES = 8
+
+# A step that the walk has not taken yet is so many times as likely. Otherwise a few frequent ones would fill it.
+NOVELTY = 30
 
 
 def take(world, title, step):
@@ -27,17 +31,24 @@ def begin(world):
     procedures.attach_to(world, guest, owner)
 
 
-def walk(world, steps):
+def walk(world, steps, counts):
     take(world, "two clusters with one Logger", lambda: begin(world))
     for number in range(1, steps + 1):
         choices = [
-            (step, cluster, weight)
+            (step, cluster, weight if counts[step] else NOVELTY)
             for step, applies, weight in procedures.STEPS
             for cluster in world.living
             if applies(world, cluster)
         ]
         ((step, cluster, _),) = world.random.choices(choices, [weight for _, _, weight in choices])
         take(world, f"{number}: {step.__name__} {cluster.name}", lambda step=step, one=cluster: step(world, one))
+        counts[step] += 1
+
+
+def show_counts(counts):
+    print("\nhow often each step was taken:")
+    for step, _, _ in procedures.STEPS:
+        print(f"{counts[step]:4} {step.__name__}")
 
 
 def show_journals(machines):
@@ -52,19 +63,22 @@ def main(seed, steps):
     Path("bucket.env").touch(mode=0o600)
     Path("bucket.env").write_text("".join(settings))
     network = Network(MACHINES)
+    counts = Counter()
     try:
         world = World(seed, network.machines)
         if seed == "volumes":
             for step in volumes.steps(world):
                 take(world, step.__name__, step)
         else:
-            walk(world, steps)
+            walk(world, steps, counts)
     except Violation as violation:
         show_journals(network.machines)
         print(f"seed {seed} has broken an invariant. {violation}")
         return 1
     finally:
         network.close()
+        if counts:
+            show_counts(counts)
     print(f"\nseed {seed}: all invariants held")
     return 0
 

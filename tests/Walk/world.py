@@ -174,6 +174,12 @@ class World:
         outcome.text = killed + outcome.text
         return outcome
 
+    def try_at_wrong_time(self, cluster, offset, verb, *words):
+        """Runs a command of the launch tool on a machine whose clock is off."""
+        words = ["cluster", verb, "-dir", cluster.name, *map(str, words)]
+        self.say(f"faketime -f {offset} Client {shlex.join(words)}")
+        return self._run(["env", "DONT_FAKE_MONOTONIC=1", "faketime", "-f", offset, TOOL, *words])
+
     def try_with_consent(self, cluster, verb, *words):
         """Repeats a command that is refused for a last copy of messages. The refusal counts as printed."""
         outcome = self.try_tool(cluster, verb, *words, may_interrupt=True)
