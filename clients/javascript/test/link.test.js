@@ -102,6 +102,24 @@ test("slow is not dead: no call fails on a link of 128 kbit/s", async () => {
   });
 });
 
+test("slow is not dead: an upload may take minutes, in any script", async () => {
+  await forSeeds(4, async (seed) => {
+    const world = worldOf(seed);
+    const letter = seed % 2 === 0 ? "字" : "x";
+    const calls = [];
+    await world.run(async () => {
+      const client = connect(world);
+      // Twice the lowest rate that counts as progress.
+      world.bytesPerSecond = 8_000;
+      const bytes = world.pick([2_700_000, 3_000_000]);
+      calls.push(publish(world, client, letter.repeat(bytes / Buffer.byteLength(letter))));
+      await allEnded(calls);
+    });
+    assert.ok(!calls[0].error, `slow is not dead, but an upload fails: ${calls[0].error?.message}`);
+    checkWrites(world, calls);
+  });
+});
+
 test("slow is not dead: a worker's jobs arrive within their lease", async () => {
   await forSeeds(12, async (seed) => {
     const world = worldOf(seed);

@@ -11,6 +11,17 @@ const HEADER_BYTES = 200;
 // This is two intervals of probing and polling.
 const PROBE_LAG_MS = 2_500;
 
+// Node's fetch gives up so long after it has handed the last piece of a body to the connection.
+const HEADERS_TIMEOUT_MS = 300_000;
+
+/** A real one can only be read outside of the simulated time. */
+class ModelBlob {
+  constructor(pieces) {
+    this.pieceBytes = pieces[0].length;
+    this.text = Buffer.concat(pieces).toString();
+  }
+}
+
 export function seededRandom(seed) {
   let state = Math.imul(seed + 1, 0x9e3779b1) | 1;
   return () => {
@@ -103,8 +114,16 @@ const CONNECT_ERRORS = [
 
 const withoutNulls = (fields) => Object.entries(fields).filter(([, value]) => value !== null);
 
-export const connect = ({ servers, fetch }, options) =>
-  new Chorus(`${servers.map(({ url }) => url)}`, { fetch, ...options });
+/** The client takes the model for the global fetch. */
+export function connect({ servers, fetch }, options) {
+  const original = globalThis.fetch;
+  globalThis.fetch = fetch;
+  try {
+    return new Chorus(`${servers.map(({ url }) => url)}`, options);
+  } finally {
+    globalThis.fetch = original;
+  }
+}
 
 export const times = (length, make) => Array.from({ length }, (_, i) => make(i));
 
@@ -175,6 +194,7 @@ export class World {
     const fakes = [
       [globalThis, "setTimeout", setTimer],
       [globalThis, "clearTimeout", (timer) => Object.assign(timer ?? {}, { callback: undefined })],
+      [globalThis, "Blob", ModelBlob],
       [Date, "now", () => this.now + this.sleptMs + this.steppedMs],
       [performance, "now", () => this.now],
       [Math, "random", this.random],
@@ -192,7 +212,8 @@ export class World {
     }
   }
 
-  fetch = async (address, { body, headers = {}, signal }) => {
+  fetch = async (address, { body: given, headers = {}, signal }) => {
+    const body = given?.text ?? given;
     const { origin, pathname, searchParams } = new URL(address);
     const server = this.servers.find(({ url }) => url === origin);
     const request = {
@@ -204,6 +225,7 @@ export class World {
       headers,
       signal,
       bytes: HEADER_BYTES + Buffer.byteLength(body ?? ""),
+      pieceBytes: given?.pieceBytes ?? Infinity,
       isLeaderless: this.leaderless?.test(decodeURIComponent(address) + body),
       route: pathname.split("/").at(-1),
       lane: searchParams.get("lane"),
@@ -259,7 +281,7 @@ export class World {
     await sleep(this.latencyMs * (0.5 + this.random()));
     if (server.state === "down") throw new Error("failed", { cause: this.pick(CONNECT_ERRORS) });
     request.hasConnected = true;
-    if (this.uplink.bytesPerSecond < Infinity) await this.uplink.cross(request.bytes, request.signal);
+    if (this.uplink.bytesPerSecond < Infinity) await this.#upload(request);
     if (server.state === "hung" || this.chance(this.faults.lateCopy)) {
       setTimeout(apply, this.pick([50, 500, 40_000]) * this.random());
       return server.state === "hung" ? new Promise(() => {}) : Promise.reject(new Error("reset"));
@@ -279,6 +301,22 @@ export class World {
     if (this.downlink.bytesPerSecond < Infinity) await this.downlink.cross(HEADER_BYTES, request.signal);
     if (this.chance(this.faults.lostResponse)) throw new Error("reset");
     return json;
+  }
+
+  #upload({ bytes, pieceBytes, signal }) {
+    return new Promise((resolve, reject) => {
+      const giveUp = () => reject(new Error("failed", { cause: { code: "UND_ERR_HEADERS_TIMEOUT" } }));
+      let timer = setTimeout(giveUp, HEADERS_TIMEOUT_MS);
+      let leftOfPiece = pieceBytes;
+      this.uplink.carry(bytes, signal, (count, isLast) => {
+        leftOfPiece -= count;
+        if (leftOfPiece > 0 && !isLast) return;
+        clearTimeout(timer);
+        if (isLast) return resolve();
+        leftOfPiece = pieceBytes;
+        timer = setTimeout(giveUp, HEADERS_TIMEOUT_MS);
+      });
+    });
   }
 
   #fireTimer() {
