@@ -33,13 +33,16 @@ def begin(world):
 
 def walk(world, steps, counts):
     take(world, "two clusters with one Logger", lambda: begin(world))
-    for number in range(1, steps + 1):
+    names = [None] * int(steps) if steps.isdigit() else steps.split(",")
+    for number, name in enumerate(names, 1):
         choices = [
             (step, cluster, weight if counts[step] else NOVELTY)
             for step, applies, weight in procedures.STEPS
             for cluster in world.living
-            if applies(world, cluster)
+            if name in (None, step.__name__) and applies(world, cluster)
         ]
+        if not choices:
+            raise Violation(f"{name} is no step, or applies to no cluster here")
         ((step, cluster, _),) = world.random.choices(choices, [weight for _, _, weight in choices])
         take(world, f"{number}: {step.__name__} {cluster.name}", lambda step=step, one=cluster: step(world, one))
         counts[step] += 1
@@ -84,4 +87,4 @@ def main(seed, steps):
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1], int(sys.argv[2])))
+    sys.exit(main(sys.argv[1], sys.argv[2]))
