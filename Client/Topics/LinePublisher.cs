@@ -103,8 +103,10 @@ internal sealed class LinePublisher(
         if (line.Length == 0)
             _blankLines++;
         int bytes = read.Message.CalculateSize() + FramingBytes;
-        if (bytes > TopicLimits.BatchBytesMax)
-            throw TooLarge(number);
+        // A salvaged message may have come from a Kafka producer, and must not hold up all that follow it.
+        int bytesMax = read.IsSalvaged ? TopicLimits.LargeMessageBytesMax : TopicLimits.BatchBytesMax;
+        if (bytes > bytesMax)
+            throw TooLarge(number, bytesMax);
         string name = TopicOf(read, number);
         if (!_opened.TryGetValue(name, out (TopicClient Topic, int Partitions) target))
         {
@@ -118,9 +120,9 @@ internal sealed class LinePublisher(
         _pendingBytes += bytes + BytesPerLine;
     }
 
-    private static ChorusException TooLarge(long number) => ChorusException.Failed(
-        "too_large", $"line {number} exceeds the limit of {TopicLimits.BatchBytesMax} bytes for a message",
-        "Shorten it");
+    private static ChorusException TooLarge(long number, int bytesMax = TopicLimits.BatchBytesMax) =>
+        ChorusException.Failed(
+            "too_large", $"line {number} exceeds the limit of {bytesMax} bytes for a message", "Shorten it");
 
     private string TopicOf(PostedMessage read, long number)
     {

@@ -310,7 +310,9 @@ public sealed class LoggerRestoreTests : IDisposable
         string cut = $"{LastIndexOf("a")}";
         Assert.Equal(ExitCodes.Ok, Run("", "publish", "orders", "placed", "-key", "k", "-partition", "1"));
         Assert.Equal(ExitCodes.Ok, Run("", "publish", "orders", "paid", "-key", "k", "-partition", "0"));
-        await store.Topic("refunds").PublishAsync("refund");
+        // As large as only Kafka's producers and .NET can make it.
+        string refund = new('r', 2 << 20);
+        await store.Topic("refunds").PublishAsync(refund);
         AwaitCopy(logger, "a", "refunds", 1);
         Waiting.Until(() => logger.View.DescribeTopic("orders")!.Partitions.All(one => one.End == 1), "it has all");
         Assert.Equal(ExitCodes.Ok, _program.Run("salvage", "log0", "-to", cut));
@@ -322,7 +324,7 @@ public sealed class LoggerRestoreTests : IDisposable
         Assert.Equal(ExitCodes.Ok, Run(lines, "publish", "-json"));
 
         Assert.Equal(["placed", "paid"], await ReadAsync(store, "orders", 2));
-        Assert.Equal(["refund", "refund"], await ReadAsync(store, "refunds", 2));
+        Assert.Equal([refund, refund], await ReadAsync(store, "refunds", 2));
     }
 
     [Fact]
