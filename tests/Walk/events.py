@@ -5,7 +5,7 @@ import shutil
 from pathlib import Path
 
 import invariants
-from machines import Violation, wait_until, without_ssh
+from machines import Violation, without_ssh
 from procedures import admit, can_restore, collect, forget_recordings_on, restore, token_of, when
 from world import Cluster
 
@@ -111,7 +111,7 @@ def cluster_ids_in(cluster):
 
 @when(lambda world, cluster: len(cluster.nodes) == 1 and can_restore(world, cluster))
 def erase_only_voter(world, cluster):
-    """It founds a second cluster, which a mere look must not take for the plan's. Then the operator restores."""
+    """It may found a second cluster, which a mere look must not take for the plan's. Then the operator restores."""
 
     def erase():
         (node,) = cluster.nodes
@@ -119,8 +119,9 @@ def erase_only_voter(world, cluster):
         known = cluster_ids_in(cluster)
         erase_data = f"rm -rf /var/lib/chorus/{node} /var/lib/chorus-founded"
         unit = f"chorus@{node}"
-        world.ssh(cluster.servers[node], f"systemctl stop {unit} && {erase_data} && systemctl start {unit}")
-        wait_until(lambda: "leader" not in world.ask("status", *cluster.keyring).output and f"{node} does not lead")
+        world.ssh(cluster.servers[node], f"systemctl stop {unit} && {erase_data} && systemctl start --no-block {unit}")
+        # A node that has been moved waits to join instead, so this may time out.
+        world.ask("wait", "-voters", 1, "-time", 20, *cluster.keyring)
         world.try_tool(cluster, "list")
         if not known or cluster_ids_in(cluster) != known:
             raise Violation(f"success is true: list has changed {known} in the plan to {cluster_ids_in(cluster)}")
