@@ -44,7 +44,7 @@ internal sealed record StoreUsage
     /// <summary>The largest topics.</summary>
     public required IReadOnlyList<LargeTopic> Topics { get; init; }
 
-    /// <summary>The consumers with most lag, and then a few others that have dead letters.</summary>
+    /// <summary>The consumers with most lag, and then a few others that have dead letters or are held up.</summary>
     public required IReadOnlyList<Backlog> Consumers { get; init; }
 
     // By replica, because only the counters of one process can be compared.
@@ -89,7 +89,7 @@ internal sealed record StoreUsage
             Consumers =
             [
                 .. consumers.Take(ListedMax)
-                    .Concat(consumers.Skip(ListedMax).Where(one => one.Progress?.Dead > 0).Take(ListedMax))
+                    .Concat(consumers.Skip(ListedMax).Where(IsTroubled).Take(ListedMax))
                     .Select(BacklogOf),
             ],
         };
@@ -119,9 +119,13 @@ internal sealed record StoreUsage
         }
     }
 
+    private static bool IsTroubled(ConsumerLag one) => one.Progress?.Dead > 0 || HeldOf(one) > 0;
+
+    private static ulong HeldOf(ConsumerLag one) => one.Jobs?.Fifo?.HeldPartitions ?? 0;
+
     private static Backlog BacklogOf(ConsumerLag one) => new(
         one.Topic, one.Consumer, KafkaGroupNames.IdOf(one.Consumer), one.Jobs is not null, one.Lag,
-        one.Progress?.Dead ?? 0);
+        one.Progress?.Dead ?? 0, HeldOf(one));
 
     /// <summary>A replica. Its figures are null if it is silent, and that of its disk also without topics.</summary>
     internal sealed record ReplicaUsage(
@@ -133,7 +137,8 @@ internal sealed record StoreUsage
     internal sealed record LargeTopic(string Topic, ulong Messages, ulong Bytes);
 
     /// <summary>A consumer. Its label differs from its name if that stands for the id of a Kafka group.</summary>
-    internal sealed record Backlog(string Topic, string Consumer, string Label, bool Shared, ulong Lag, ulong Dead);
+    internal sealed record Backlog(
+        string Topic, string Consumer, string Label, bool Shared, ulong Lag, ulong Dead, ulong Held);
 
     private sealed record Totals(DateTimeOffset At, ulong Messages, ulong Bytes);
 

@@ -50,13 +50,15 @@ function partitionsCard({ topic, consumer, partitions, fifo }) {
   const holders = new Map(fifo?.held_by.map((job) => [job.partition, job]));
   const holderOf = ({ partition }) => {
     const job = holders.get(partition);
-    return job && [link(addressOf(["jobs", topic, consumer]), `Job ${job.offset}`), soft(`, attempt ${job.attempt}`)];
+    if (!job) return null;
+    const address = addressOf(["jobs", topic, consumer], { open: `${partition}:${job.offset}` });
+    return [link(address, `Job ${job.offset}`), soft(`, attempt ${job.attempt}`)];
   };
   const columns = [
     { title: "Partition", cell: nameOf },
     holders.size > 0 && { title: "Held up by", cell: holderOf },
     hasOwners && { title: "Owner", kind: "key-cell long minor", cell: (position) => position.owner },
-    { title: "Next offset", kind: "number", cell: (position) => whole(position.offset) },
+    { title: "Next offset", kind: holders.size > 0 ? "number minor" : "number", cell: (position) => whole(position.offset) },
     { title: "End", kind: "number minor", cell: (position) => whole(position.end) },
     { title: "Lag", kind: "number", cell: lagOf },
   ];

@@ -57,7 +57,8 @@ class JobsView {
     const { jobs, lag, dead_letters: letters } = this.consumer;
     this.counts = { waiting: jobs ? 0 : lag, ...jobs, dead: deadOf(this.consumer) };
     if (!this.state) {
-      this.state = Object.keys(STATES).find((state) => this.counts[state] > 0) ?? "dead";
+      const states = Object.keys(STATES).filter((state) => this.counts[state] > 0);
+      this.state = (await this.#stateOfRequested(states, path, signal)) ?? states[0] ?? "dead";
       remember({ state: this.state });
     }
     const params = { state: this.state, skip: this.skip, limit: PAGE_ROWS, dead_letters: letters?.topic };
@@ -79,6 +80,15 @@ class JobsView {
     if (consumer.jobs) return consumer;
     const all = await listAll("consumers", this.page.access, signal);
     return { ...consumer, dead_letters: all.find((one) => keyOf(one) === keyOf(consumer))?.dead_letters };
+  }
+
+  // A link to a job that is being retried cannot know in which state it will find that job.
+  async #stateOfRequested(states, path, signal) {
+    for (const state of this.toOpen ? states.filter((one) => one !== "dead") : []) {
+      const { jobs } = await get(`${path}/jobs`, { state, limit: PAGE_ROWS }, signal);
+      if (jobs.some((job) => nameOf(job) === this.toOpen)) return state;
+    }
+    return null;
   }
 
   #openRequested() {

@@ -166,7 +166,9 @@ function consumersCard({ consumers }, page) {
   const nameOf = (one) => {
     const address = addressOf([one.dead > 0 ? "jobs" : "consumers", one.topic, one.consumer]);
     const dead = one.dead > 0 && [" ", badge(`${whole(one.dead)} dead`, "bad")];
-    return [page.offers("consumers") ? rowLink(address, one.label) : one.label, dead, h("small", null, one.topic)];
+    const held = one.held > 0 && [" ", badge("held up", "warn")];
+    const name = page.offers("consumers") ? rowLink(address, one.label) : one.label;
+    return [name, dead, held, h("small", null, one.topic)];
   };
   const lagOf = (one) => (one.lag > 0 ? whole(one.lag) : soft("0"));
   const columns = [
