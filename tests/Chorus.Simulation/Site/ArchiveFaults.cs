@@ -32,8 +32,8 @@ internal sealed class ArchiveFaults(
         List<Action> causes = [FillDisk, FillDisk, ReplaceTopics, ReplaceTopics, DeleteUncopiedTopic];
         if (Voters.Length > 1)
             causes.AddRange([HideLastCopy, HideLastCopy, HideLastCopy]);
-        if (_context.Plan.Site is { Layout: SiteLayout.Separate, Loggers: 1, KeepBytes: null })
-            causes.AddRange([WriteBacklogSlowly, WriteBacklogSlowly]);
+        if (_context.Plan.Site is { Layout: not SiteLayout.SecondRoute, Loggers: < 3, KeepBytes: null })
+            causes.Add(WriteBacklogSlowly);
         Action cause = _random.Pick<Action>(causes);
         _context.Trace.Add("", cause.Method.Name);
         cause();
@@ -120,9 +120,12 @@ internal sealed class ArchiveFaults(
 
     private void HideFile(string name, SimulatedNode holder)
     {
+        // A Logger would put the file together from copies that are damaged in different batches.
+        int position = _random.Next((int)holder.Messages!.Find(name, isDurable: false)!.Length);
         foreach (SimulatedNode voter in Voters.Where(voter => voter != holder))
         {
-            _context.Trace.Add(voter.Name, "has a damaged file", detail: $"{name}: {voter.Messages!.Damage(name)}");
+            _context.Trace.Add(voter.Name, "has a damaged file", (ulong)position, detail: name);
+            voter.Messages!.Find(name, isDurable: false)!.Damage(position, _random.Chance(0.4));
             Connect(voter, isConnected: true);
         }
         Array.ForEach(watches, watch => watch.Hidden.Add(name));
@@ -141,7 +144,8 @@ internal sealed class ArchiveFaults(
     {
         const int ImportBytes = 14_000_000;
         SimulatedLogger logger = watches[0].Logger;
-        logger.Kill();
+        // The others would take the place of the first on the link.
+        Array.ForEach(watches, watch => watch.Logger.Kill());
         for (int bytes = 0; bytes < ImportBytes; bytes += 1_000_000, pass(StepMicros))
             load.Import(1_000_000);
         load.IsPaused = true;
@@ -149,11 +153,12 @@ internal sealed class ArchiveFaults(
         long before = tap.BatchBytesTotal;
         logger.Start();
         logger.Process!.Archive!.BytesPerSecond = 800_000;
-        AwaitAll("a slow archive catches up", watches);
+        AwaitAll("a slow archive catches up", watches[..1]);
         logger.Process.Archive.BytesPerSecond = null;
         load.IsPaused = false;
         if (tap.BatchBytesTotal - before > ImportBytes / 100)
             Fail("a complete log is no stopped one", $"{tap.BatchBytesTotal - before} bytes have crossed twice");
+        Array.ForEach(watches, watch => watch.Logger.Start());
     }
 
     private void Restore()
