@@ -87,6 +87,27 @@ public sealed class MessageStreamTests
         Assert.InRange(second.Stream.ReceivedBytes - before, 0, 10_000);
     }
 
+    [Fact]
+    public void A_Logger_gets_a_deleted_topic_from_the_replica_if_the_limit_of_its_upstream_has_removed_it()
+    {
+        _world.KeepBytes = 5_000;
+        StreamWorld.Logger first = Start();
+        _world.KeepBytes = null;
+        StreamWorld.Logger second = Start("b", "a");
+        second.Near = [];
+        _world.Run(100);
+        Topic task = _world.Create("task");
+        _world.Publish(task.Partitions[0], bytes: 10_000);
+        _world.RunUntil(first.HasAll);
+        _world.Delete(task);
+        _world.RunUntil(() => first.Archive.Find(task.Files, 0) is null);
+
+        second.Near = ["a", "replica"];
+
+        _world.RunUntil(() => second.Archive.Find(task.Files, 0) is { Bytes: >= 10_000 });
+        Assert.Equal("a", second.Worker.StreamSource);
+    }
+
     // This log has no files, so the record that it does not lack is one that it has cut.
     [Theory]
     [InlineData(0, false)]

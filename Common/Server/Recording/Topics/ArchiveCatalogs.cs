@@ -46,7 +46,7 @@ internal sealed class ArchiveCatalogs(string name, TopicArchive archive, IClock 
     {
         if (!catalog.Unchanged)
         {
-            // Another Logger lists deleted topics until its limit removes them, and counts its own losses.
+            // Another Logger goes on listing deleted topics, and counts its own losses.
             foreach (string what in catalog.IsArchive ? [] : Unexplained(catalog))
             {
                 MissedTopicsTotal++;

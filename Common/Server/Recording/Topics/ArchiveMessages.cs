@@ -37,6 +37,7 @@ internal sealed class ArchiveMessages(TopicArchive archive, Func<ArchiveFreshnes
                 listed.Partitions.Add(RangeOf(new PartitionKey(topic.Files, number)));
             catalog.Topics.Add(listed);
         }
+        catalog.Topics.Add(archive.Forgotten.All.Select(topic => topic.Clone()));
         return catalog;
     }
 

@@ -102,6 +102,9 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     /// <summary>The topics without their partitions, also deleted ones that have files.</summary>
     public IReadOnlyCollection<TopicInfo> Topics => _topics.Values;
 
+    /// <summary>The deleted topics that it no longer has among <see cref="Topics"/>.</summary>
+    public ForgottenTopics Forgotten { get; } = new();
+
     /// <summary>All partitions; the topic of some may be unknown.</summary>
     public IReadOnlyCollection<ArchivedPartition> Partitions => _partitions.Values;
 
@@ -165,6 +168,8 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         {
             foreach (ArchivedPartition partition in loader.Partitions)
                 _partitions[(partition.Files, partition.Number)] = partition;
+            foreach (TopicInfo topic in index?.Forgotten ?? [])
+                Forgotten.Add(topic);
             foreach (TopicInfo topic in (index?.Topics ?? []).Concat(catalog?.Topics ?? []))
                 Add(topic);
             _damaged.UnionWith(loader.Damaged);
@@ -198,7 +203,8 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
             foreach (TopicInfo topic in catalog.Topics.Concat(catalog.Deletions?.Topics ?? [])
                 .Where(topic => topic.Partitions.Count == topic.Settings?.Partitions && !Erased.Contains(topic.Files)))
             {
-                if (topic.Deleted && topic.Files <= ForgottenUntil && Find(topic.Files, 0) is null)
+                bool wasRemoved = topic.Deleted && topic.Files <= ForgottenUntil && Find(topic.Files, 0) is null;
+                if (wasRemoved || Forgotten.Covers(topic))
                     continue;
                 Add(topic);
                 foreach ((int number, PartitionInfo info) in topic.Partitions.Index())
@@ -635,6 +641,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         {
             index.Partitions.Add(Partitions.Select(partition => ArchiveLoader.EntryOf(partition, Damaged)));
             index.Erased.Add(Erased);
+            index.Forgotten.Add(Forgotten.All);
             return (index, Version);
         }
     }
@@ -669,6 +676,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         if (bare.Equals(_topics.GetValueOrDefault(topic.Files)))
             return;
         RemoveName(topic.Files);
+        Forgotten.Remove(topic.Files);
         _topics[topic.Files] = bare;
         _filesByName.TryAdd(topic.Name, []);
         _filesByName[topic.Name].Add(topic.Files);
@@ -680,6 +688,11 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
 
     private void Forget(ulong files)
     {
+        if (_topics.TryGetValue(files, out TopicInfo? topic) && !Erased.Contains(files))
+        {
+            IEnumerable<int> numbers = Enumerable.Range(0, (int)topic.Settings.Partitions);
+            Forgotten.Add(topic, numbers.Select(number => Find(files, number)?.Next ?? 0));
+        }
         RemoveName(files);
         _hasUnsavedTopics |= _topics.Remove(files);
         for (int number = 0; number < TopicLimits.PartitionsMax; number++)

@@ -44,6 +44,8 @@ internal static class CopyMutants
         GapsReportedAsCopied = false,
         // A Logger takes the topics that its upstream lists as deleted for living ones.
         UpstreamDeletionsIgnored = false,
+        // A Logger no longer lists a deleted topic once its limit has removed the files.
+        ForgottenTopicsUnlisted = false,
         // A log that is complete and quiet counts as stopped while the archive writes a backlog.
         QuietLogCountsAsStopped = false,
         // A restore takes only the messages of living topics from the log.
