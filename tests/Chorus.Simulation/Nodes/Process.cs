@@ -144,6 +144,8 @@ internal sealed class Process : IMachineProcess
         };
         if (context.Plan.Site is not null)
             _topics = _topics with { LargeBatchBytes = 64 << 10, Compaction = new() { GrowthBytesMin = 20_000 } };
+        if (context.Plan.Site is { HasFailingArchives: true })
+            _topics = _topics with { CacheBytes = Site.ArchiveFaults.CacheBytes };
         if (context.Run.Kind == RunKind.Timers)
             _topics = Timers.TimerWorkload.Adapt(_topics, context.Run, node);
         context.Files?.Watch(node);

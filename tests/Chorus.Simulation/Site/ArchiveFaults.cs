@@ -15,6 +15,9 @@ namespace Chorus.Simulation.Site;
 internal sealed class ArchiveFaults(
     Cluster cluster, SiteLoad load, MessageTap tap, SiteWatch[] watches, Action<long> pass)
 {
+    /// <summary>The messages that a voter keeps in memory. Damage to their files does not show.</summary>
+    public const int CacheBytes = 1 << 20;
+
     private const long Second = 1_000_000;
     private const long StepMicros = Second / 4;
 
@@ -33,7 +36,7 @@ internal sealed class ArchiveFaults(
         if (Voters.Length > 1)
             causes.AddRange([HideLastCopy, HideLastCopy, HideLastCopy]);
         if (_context.Plan.Site is { Layout: not SiteLayout.SecondRoute, Loggers: < 3, KeepBytes: null })
-            causes.Add(WriteBacklogSlowly);
+            causes.AddRange([WriteBacklogSlowly, WriteBacklogSlowly]);
         Action cause = _random.Pick<Action>(causes);
         _context.Trace.Add("", cause.Method.Name);
         cause();
@@ -107,9 +110,11 @@ internal sealed class ArchiveFaults(
         pass(Second);
         HashSet<string> older = [.. _context.Files!.Names];
         load.Burst(400_000, isTrimmed: true);
-        pass(6 * Second);
+        pass(3 * Second);
         string[] trimmed =
             [.. _context.Files.Names.Where(name => !older.Contains(name) && _context.Files.TrimmedAt(name) > 0)];
+        Import(2 * CacheBytes);
+        pass(3 * Second);
         // Large batches lie in segments of the log, and the companion of a compacted topic may have gaps.
         string[] plain = [.. trimmed.Where(name => load.IsOfPlainTopic(name) && Voters.All(one => Has(one, name)))];
         SimulatedNode holder = _random.Pick(Voters);
@@ -146,8 +151,7 @@ internal sealed class ArchiveFaults(
         SimulatedLogger logger = watches[0].Logger;
         // The others would take the place of the first on the link.
         Array.ForEach(watches, watch => watch.Logger.Kill());
-        for (int bytes = 0; bytes < ImportBytes; bytes += 1_000_000, pass(StepMicros))
-            load.Import(1_000_000);
+        Import(ImportBytes);
         load.IsPaused = true;
         pass(5 * Second);
         long before = tap.BatchBytesTotal;
@@ -159,6 +163,13 @@ internal sealed class ArchiveFaults(
         if (tap.BatchBytesTotal - before > ImportBytes / 100)
             Fail("a complete log is no stopped one", $"{tap.BatchBytesTotal - before} bytes have crossed twice");
         Array.ForEach(watches, watch => watch.Logger.Start());
+    }
+
+    private void Import(int bytes)
+    {
+        const int StepBytes = 500_000;
+        for (int sent = 0; sent < bytes; sent += StepBytes, pass(StepMicros))
+            load.Import(StepBytes);
     }
 
     private void Restore()
