@@ -21,8 +21,8 @@ internal sealed class ArchiveFaults(
     private const long Second = 1_000_000;
     private const long StepMicros = Second / 4;
 
-    // Each Logger of a chain may wait for the one before it, and then pause before it opens another stream.
-    private const long PatienceMicros = 90 * Second;
+    // Each Logger of a chain waits for the one before it, and then for half a minute before it accepts a gap.
+    private const long PatienceMicros = 150 * Second;
 
     private readonly SimulationContext _context = cluster.Context;
     private readonly SeededRandom _random = cluster.Context.Run.Random("faults of archives");
@@ -156,6 +156,8 @@ internal sealed class ArchiveFaults(
         pass(5 * Second);
         long before = tap.BatchBytesTotal;
         logger.Start();
+        // The references of the whole import arrive meanwhile, and wait for their records.
+        logger.HangDisk(6 * Second);
         logger.Process!.Archive!.BytesPerSecond = 800_000;
         AwaitAll("a slow archive catches up", watches[..1]);
         logger.Process.Archive.BytesPerSecond = null;
