@@ -78,7 +78,8 @@ internal sealed class FormerCluster(LaunchContext context, ClusterPlan former)
             context.Warn($"the former {process.Name} still runs on {host!.Host}, so its key stays valid");
         foreach (GuestRecording one in former.Attachments)
         {
-            context.Warn($"{one.Name} on {one.Host.Host} has recorded the former cluster, and still serves that. Run "
+            context.Warn($"{one.Name} on {one.Host.Host} has recorded the former cluster, and still serves that. Keep "
+                + "its data, which may be the only copy of trimmed messages. Run "
                 + $"attach {one.Logger.Name} -of {ShellWord.Of(one.OtherFolder)}, or remove {one.Name}");
         }
         foreach (GuestRecording one in former.Guests)
