@@ -158,12 +158,18 @@ internal sealed class ArchiveFaults(
         logger.Start();
         // The references of the whole import arrive meanwhile, and wait for their records.
         logger.HangDisk(6 * Second);
-        logger.Process!.Archive!.BytesPerSecond = 800_000;
-        AwaitAll("a slow archive catches up", watches[..1]);
-        logger.Process.Archive.BytesPerSecond = null;
+        SiteArchive archive = logger.Process!.Archive!;
+        archive.BytesPerSecond = 800_000;
+        SiteWatch.Position end = SiteWatch.EndOf(_context);
+        bool IsLogStopped() => archive.Loop.Waiting.Policy.IsLogStopped;
+        Await("a slow archive catches up", () => watches[0].HasReached(end) || IsLogStopped());
+        // The rest of a backlog that exceeds the window of the stream would now come as bytes.
+        if (IsLogStopped())
+            Fail("a complete log is no stopped one", $"{logger.Name} has given up its references");
+        archive.BytesPerSecond = null;
         load.IsPaused = false;
         if (tap.BatchBytesTotal - before > ImportBytes / 100)
-            Fail("a complete log is no stopped one", $"{tap.BatchBytesTotal - before} bytes have crossed twice");
+            Fail("a backlog crosses the link once", $"{tap.BatchBytesTotal - before} bytes have crossed twice");
         Array.ForEach(watches, watch => watch.Logger.Start());
     }
 
