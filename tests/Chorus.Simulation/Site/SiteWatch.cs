@@ -110,7 +110,8 @@ internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
     public void CheckLimit()
     {
         TopicArchive archive = _archive!.Files;
-        if (LimitBytes is not { } limit || archive.Bytes <= limit)
+        // What has come since its last round is not trimmed yet.
+        if (LimitBytes is not { } limit || archive.Bytes <= limit + _context.Plan.Site!.LoadBytesPerSecond)
             return;
         TopicState topics = _context.Applied.Store.Topics;
         if (archive.Partitions.FirstOrDefault(one => one.Extents.Count > 0 && topics.FindByFiles(one.Files) is null)
