@@ -113,8 +113,8 @@ internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
         // What has come since its last round is not trimmed yet.
         if (LimitBytes is not { } limit || archive.Bytes <= limit + _context.Plan.Site!.LoadBytesPerSecond)
             return;
-        TopicState topics = _context.Applied.Store.Topics;
-        if (archive.Partitions.FirstOrDefault(one => one.Extents.Count > 0 && topics.FindByFiles(one.Files) is null)
+        HashSet<ulong> living = [.. _context.Applied.Store.Topics.StoredTopics.Select(topic => topic.Files)];
+        if (archive.Partitions.FirstOrDefault(one => one.Extents.Count > 0 && !living.Contains(one.Files))
             is { } deleted)
         {
             throw new Violation(
