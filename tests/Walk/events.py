@@ -5,8 +5,9 @@ import shutil
 from pathlib import Path
 
 import invariants
+import procedures
 from machines import Violation, without_ssh
-from procedures import admit, can_restore, collect, forget_recordings_on, restore, token_of, when
+from procedures import forget_recordings_on, when
 from world import Cluster
 
 
@@ -81,7 +82,7 @@ def can_fork(world, cluster):
 @when(can_fork)
 def fork_folder(world, cluster):
     """Two copies of the folder each reach other machines. The one with the revocation has the shorter history."""
-    admit(world, cluster)
+    procedures.admit(world, cluster)
     caller = cluster.callers.pop()
     other = Cluster(world.new_name("copy"), {}, has_bucket=False)
     world.say(f"cp -a {cluster.name} {other.name}")
@@ -95,8 +96,8 @@ def fork_folder(world, cluster):
     with without_ssh(rest):
         for _ in range(2):
             world.try_tool(other, "admit", world.new_name("caller"), "-role", "reader", "-wait", 5)
-    collect(world, cluster)
-    cluster.revoked.append(token_of(caller))
+    procedures.collect(world, cluster)
+    cluster.revoked.append(procedures.token_of(caller))
 
 
 @when(lambda world, cluster: cluster.is_whole and cluster.is_pushed and cluster.is_reachable)
@@ -109,7 +110,7 @@ def cluster_ids_in(cluster):
     return re.findall(r"^cluster_id=.*", Path(cluster.name, "plan").read_text(), re.MULTILINE)
 
 
-@when(lambda world, cluster: len(cluster.nodes) == 1 and can_restore(world, cluster))
+@when(lambda world, cluster: len(cluster.nodes) == 1 and procedures.can_restore(world, cluster))
 def erase_only_voter(world, cluster):
     """It may found a second cluster, which a mere look must not take for the plan's. Then the operator restores."""
 
@@ -126,4 +127,4 @@ def erase_only_voter(world, cluster):
         if not known or cluster_ids_in(cluster) != known:
             raise Violation(f"success is true: list has changed {known} in the plan to {cluster_ids_in(cluster)}")
 
-    restore(world, cluster, mishap=erase)
+    procedures.restore(world, cluster, mishap=erase)

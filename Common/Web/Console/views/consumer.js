@@ -58,7 +58,11 @@ function partitionsCard({ topic, consumer, partitions, fifo }) {
     { title: "Partition", cell: nameOf },
     holders.size > 0 && { title: "Held up by", cell: holderOf },
     hasOwners && { title: "Owner", kind: "key-cell long minor", cell: (position) => position.owner },
-    { title: "Next offset", kind: holders.size > 0 ? "number minor" : "number", cell: (position) => whole(position.offset) },
+    {
+      title: "Next offset",
+      kind: holders.size > 0 ? "number minor" : "number",
+      cell: (position) => whole(position.offset),
+    },
     { title: "End", kind: "number minor", cell: (position) => whole(position.end) },
     { title: "Lag", kind: "number", cell: lagOf },
   ];
