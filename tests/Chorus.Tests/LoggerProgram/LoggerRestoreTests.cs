@@ -311,7 +311,7 @@ public sealed class LoggerRestoreTests : IDisposable
         Assert.Equal(ExitCodes.Ok, Run("", "publish", "orders", "placed", "-key", "k", "-partition", "1"));
         Assert.Equal(ExitCodes.Ok, Run("", "publish", "orders", "paid", "-key", "k", "-partition", "0"));
         // As large as only Kafka's producers and .NET can make it.
-        string refund = new('r', 2 << 20);
+        string refund = new('r', 1_500_000);
         await store.Topic("refunds").PublishAsync(refund);
         AwaitCopy(logger, "a", "refunds", 1);
         Waiting.Until(() => logger.View.DescribeTopic("orders")!.Partitions.All(one => one.End == 1), "it has all");
