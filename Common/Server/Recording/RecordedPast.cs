@@ -44,8 +44,10 @@ internal sealed class RecordedPast(IStorage storage, LogView view, FollowingView
     {
         try
         {
-            // Its last records are writes that the cluster has lost, and whose indexes it has used again.
+            // Its last records are writes that the cluster has lost, and whose indexes it has used again. The state
+            // forgets that at a restart, or when the replicas fall silent.
             return following.Newest is { State: "diverged" or "ahead of sources" }
+                || storage.Exists(ArchiveDivergence.FileName)
                 ? new Response { Payload = new PastPage { State = PastPage.Types.State.OtherLog }.ToByteString() }
                 : _log.Answer(command);
         }

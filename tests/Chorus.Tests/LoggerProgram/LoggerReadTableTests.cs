@@ -188,6 +188,13 @@ public sealed class LoggerReadTableTests : IDisposable
         AwaitState(restarted, ArchiveState.Diverged);
 
         await CheckLoggerAsync(restarted.View, row => row.Diverged);
+        var question = new KvCommand
+        {
+            Operation = KvCommand.Types.Operation.Past,
+            Topic = new PastQuery { Kind = PastQuery.Types.Kind.Locate, LastIndex = 2 }.ToByteString(),
+        };
+        Response answer = await restarted.View.Records[0].Past!.AnswerAsync(question.ToByteArray());
+        Assert.Equal(PastPage.Types.State.OtherLog, PastPage.Parser.ParseFrom(answer.Payload).State);
     }
 
     [Fact]
