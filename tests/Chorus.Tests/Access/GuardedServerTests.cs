@@ -189,6 +189,7 @@ public sealed class GuardedServerTests(GuardedServer server)
 
         Assert.True(watch.TryReceive(TimeSpan.FromSeconds(60), out KeyChange? change));
         Assert.Equal("visible"u8.ToArray(), change!.Value);
+        Assert.NotNull(change.Writer);
         var seen = new StringBuilder();
         while (!seen.ToString().Contains("visible"))
             seen.Append(Encoding.Latin1.GetString(user.Receive(raw)));

@@ -103,7 +103,10 @@ internal sealed class ClientWatchers(IFeedOutlet feed, IClientTransport clients,
                 if (steps.Step.Edit != KvEdit.Check && steps.Step.Key.SequenceEqual(key))
                     own = steps.Step;
             }
+            string? writer = WriterName.Of(header.CommandVersion, command);
             command = edit.Route.AddTo(own.ToCommand().ToByteArray());
+            if (writer is not null)
+                command = WriterName.AddTo(command, writer).Span;
         }
         byte[] copy = new byte[RecordHeader.SizeBytes + command.Length];
         RecordCodec.Encode(
