@@ -127,6 +127,8 @@ internal sealed class MessageResponse(
         _writer.Write($"],\"cursor\":\"{TextOf(reader.Cursor)}\",");
         if (_found?.Earlier is { } earlier)
             _writer.Write($"\"earlier\":\"{TextOf(reader.Cursor.At(earlier))}\",");
+        if (UntilMicros != long.MaxValue)
+            _writer.Write($"\"to\":\"{Moment.TextOf(UntilMicros)}\",");
         if (_skipped is not null)
             _writer.Write($"\"gap\":{_skipped.ToJson()},");
         if (reader.Cursor.Only is not null)
@@ -477,14 +479,18 @@ internal sealed class MessageResponse(
             return true;
         }
         _hasLeftStart = true;
+        ulong start = reader.Cursor.Offsets[index];
         foreach (StoredMessage message in read.Messages())
         {
             if (message.TimeMicros >= UntilMicros)
             {
                 reader.Cursor.Offsets[index] = (ulong)message.Offset;
+                bool hasMoved = reader.Cursor.Offsets[index] != start;
                 reader.Finish(index);
                 budget.Hold(context, 0);
-                return true;
+                // A page has fewer fetches than a topic may have partitions. If those that had ended before used
+                // them up, every page would say that there is more.
+                return hasMoved || await CopyAsync(reader, wait).ConfigureAwait(false);
             }
             if (Filter is null || Filter.Matches(message))
                 await WriteAsync(message, reader.Cursor, index, reader.HeldBytes).ConfigureAwait(false);

@@ -68,8 +68,9 @@ export class Pages {
    * @param {string} [to]
    */
   async *forwards(from, to) {
-    const limit = to === undefined ? {} : { to };
-    let page = await this.getAfterGaps({ from, ...limit });
+    let page = await this.getAfterGaps(to === undefined ? { from } : { from, to });
+    // A duration would stand for a later time at each page.
+    const limit = to === undefined ? {} : { to: page.to };
     // A reader that is slower than the producers would be told for ever that there is more.
     const end = page.more ? await this.findEnd() : page.cursor;
     yield page;

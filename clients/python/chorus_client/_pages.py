@@ -113,6 +113,8 @@ class Forwards:
 
     async def next_page(self) -> list[Fields]:
         page = await self._pages.get_after_gaps({"from": self.cursor, **self._limit})
+        # A duration would stand for a later time at each page.
+        self._limit = {"to": page["to"]} if self._limit else {}
         self.cursor = page["cursor"]
         self.has_more = page["more"]
         if self.has_more:

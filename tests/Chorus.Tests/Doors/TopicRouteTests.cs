@@ -264,6 +264,43 @@ public sealed class TopicRouteTests(DoorServers servers) : IDisposable
         Assert.Equal(after, $"{(await AskAsync("PUT outrun/consumer/c", commit))["cursor"]}");
     }
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public async Task Pages_up_to_a_time_end_in_a_wide_topic_that_has_grown(int growthsBefore)
+    {
+        string topic = $"until{growthsBefore}";
+        await AskAsync($"PUT {topic}", """{"partitions": 200}""", 201);
+        await PublishToEachAsync("early");
+        if (growthsBefore > 0)
+            await GrowAsync(topic, 210);
+        await PublishToEachAsync("early");
+        string to = $"{(await AskAsync($"GET {topic}/messages?limit=1&to=0s"))["to"]}";
+        await PublishToEachAsync("late");
+        await GrowAsync(topic, 256);
+        await PublishToEachAsync("late");
+
+        List<string> values = [];
+        JsonNode? page = null;
+        for (int pages = 0; page is null || (bool)page["more"]!; pages++)
+        {
+            Assert.InRange(pages, 0, 10);
+            page = await AskAsync($"GET {topic}/messages?from={page?["cursor"] ?? "start"}&to={to}");
+            values.AddRange(page["messages"]!.AsArray().Select(message => (string)message!["value"]!));
+        }
+
+        Assert.Equal(Enumerable.Repeat("early", 400), values);
+
+        async Task PublishToEachAsync(string value)
+        {
+            foreach (int[] some in Enumerable.Range(0, 200).Chunk(100))
+            {
+                IEnumerable<string> lines = some.Select(i => $$"""{"partition": {{i}}, "value": "{{value}}"}""");
+                await AskAsync($"POST {topic}/messages?batch", string.Join('\n', lines));
+            }
+        }
+    }
+
     [Fact]
     public async Task A_commit_counts_only_from_the_stored_offsets()
     {
