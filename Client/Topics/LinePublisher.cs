@@ -131,7 +131,7 @@ internal sealed class LinePublisher(
             return read.OriginTopic ?? throw ChorusException.Usage(
                 $"line {number} does not say from which topic it was read", "Name the topic: publish TOPIC -json");
         }
-        if (!read.IsSalvaged || read.OriginTopic == topic.Name)
+        if (!read.IsSalvaged || read.OriginTopic is null || read.OriginTopic == topic.Name)
             return topic.Name;
         throw ChorusException.Usage(
             $"line {number} was salvaged from another topic than {topic.Name}",

@@ -41,7 +41,8 @@ internal sealed class Admissions(ClusterFolder cluster)
             return;
         throw ChorusException.Failed(
             "refused", $"the folder of {stranded.Name} names no node that would remain, so it would be cut off",
-            $"{CureFor(stranded)}. If it has other addresses, delete {Path.Combine(Folder, stranded.Name)} instead");
+            $"{CureFor(stranded)}. If it has other addresses, delete "
+                + $"{ShellWord.Of(Path.Combine(Folder, stranded.Name))} instead");
     }
 
     private static string CureFor(Admission one) =>

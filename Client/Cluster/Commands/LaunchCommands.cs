@@ -201,7 +201,7 @@ internal sealed class LaunchCommands(CommandContext commands)
                 return ExitCodes.Ok;
             },
             [.. flags.All, _verbs.Wait, _verbs.Yes]).WithExamples(
-                new("Client cluster upgrade -programs /opt/chorus/next", "to the programs in that folder"),
+                new("Client cluster upgrade -programs /opt/chorus/next", "to the programs there; run their own Client"),
                 new("Client cluster upgrade -set snapshot=4G -unset history", "change two flags, and keep the others"),
                 new("Client cluster upgrade -image chorus:next", "on Kubernetes"),
                 new("Client cluster upgrade -on k8s", "after kubectl apply of your own manifests"));

@@ -17,7 +17,8 @@ internal sealed class LaunchVerbs(CommandContext commands)
         "wait", "how long to wait for servers that run but are not ready", LaunchContext.WaitSecondsDefault, 0, 1e6);
 
     public FlagOption<bool> Yes { get; } = Flag.Switch(
-        "yes", "with systemd: confirm a step that stops servers, drops flags or sets data aside").WithoutVariable();
+        "yes", "with systemd: confirm a step that stops servers, drops flags, sets data aside or shards the store")
+        .WithoutVariable();
 
     public FlagOption<bool> Consent { get; } = Flag.Switch(
         "i-accept-data-loss", "remove a member even if it may hold the last copy of trimmed or deleted messages")

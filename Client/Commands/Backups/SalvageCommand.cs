@@ -16,7 +16,7 @@ namespace Chorus.Client.Commands;
 /// <summary><c>salvage</c>: prints the messages of a Logger's folder that are newer than a restored state.</summary>
 internal sealed class SalvageCommand(Terminal terminal, FolderArchive archive, bool namesTopics)
 {
-    private readonly MessageLines _json = new(namesTopics, isHex: false) { AreSalvaged = namesTopics };
+    private readonly MessageLines _json = new(namesTopics, isHex: false) { AreSalvaged = true };
     private readonly ArrayBufferWriter<byte> _lines = new();
     private readonly OutputPipe? _pipe = terminal.OpenPipe();
     private readonly HashSet<ExtentKey> _damaged = [];

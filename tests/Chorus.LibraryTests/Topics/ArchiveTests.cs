@@ -870,6 +870,25 @@ public sealed class ArchiveTests : IMessageSink, IClock
     }
 
     [Fact]
+    public void A_deleted_topic_with_a_gap_is_remembered_while_the_bucket_is_not_listed()
+    {
+        TopicArchive archive = Open("a").State;
+        archive.WaitsForUpload = true;
+        var topic = new TopicInfo { Name = "gone", Id = 5, Files = 5, Settings = new() { Partitions = 1 } };
+        topic.Partitions.Add(new PartitionInfo { First = 3, End = 3 });
+        archive.Take(new TopicCatalog { LastId = 5, Topics = { topic } });
+        archive.SkipTo(archive.Partitions.Single(), 3);
+        archive.Take(new TopicCatalog { LastId = 5 });
+        Assert.True(archive.Partitions.Single().IsDeleted);
+        var losses = new ArchiveLosses(archive);
+
+        losses.Update();
+        archive.SaveTopics();
+
+        Assert.Equal([new ReportedGap(5, 0, 0, 3)], losses.Report(copiedIndex: 7)!.Gaps);
+    }
+
+    [Fact]
     public void A_loss_is_reported_across_restarts_until_an_administrator_accepts_it()
     {
         Archive logger = Open("a");

@@ -126,6 +126,20 @@ public sealed class BacklogGuardTests : IDisposable
         _world.RunUntil(() => !_world[Cluster.Leader].Exists(BacklogFile.Name));
     }
 
+    [Theory]
+    [InlineData(true, Code.Refused)]
+    [InlineData(false, Code.Ok)]
+    public void While_a_logger_has_a_gap_a_member_must_say_that_it_has_none_of_those_files(bool isSilent, Code code)
+    {
+        Node holder = Cluster.Followers[0];
+        Report(Cluster.Leader.Replica.Node.Commit.Next, new ReportedGap(Files: 99, Partition: 0, First: 0, Until: 5));
+        if (isSilent)
+            holder.Stop();
+        Cluster.Run(6_000);
+
+        Assert.Equal(code, Decide(Change(Action.Remove, holder)).Code);
+    }
+
     [Fact]
     public void A_running_member_leaves_if_it_keeps_nothing_for_the_absent_logger()
     {
@@ -158,9 +172,9 @@ public sealed class BacklogGuardTests : IDisposable
         }
     }
 
-    private void Report(LogIndex archivedUntil)
+    private void Report(LogIndex archivedUntil, params ReportedGap[] gaps)
     {
-        var report = new ObserverReport(new NodeId("log"), 1, Cluster.Leader.Replica.Node.Commit, 0, 0);
+        var report = new ObserverReport(new NodeId("log"), 1, Cluster.Leader.Replica.Node.Commit, 0, 0) { Gaps = gaps };
         foreach (Node node in Cluster.Nodes)
             node.Reports!.Set(report with { ArchivedUntil = archivedUntil, ReceivedAtMicros = Cluster.NowMicros });
     }

@@ -64,6 +64,35 @@ public sealed class TrimmedFilesTests
     }
 
     [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Without_room_the_file_in_a_gap_goes_after_those_that_the_logger_has(bool isShortOfSpace)
+    {
+        TrimmedFiles files = FilesOfLoggerWithGap(new MemoryStorage(), new(Files: 1, Partition: 0, First: 0, Until: 3));
+        for (ulong first = 0; first < 9; first += 3)
+            files.Add(new Extent(new ExtentKey(1, 0, first)) { End = first + 3 }, new LogIndex(10), untilMicros: 0);
+        ulong? Take() => files.TakeDeletable(new LogIndex(20), 0, freeBytes: 0, isShortOfSpace)?.First;
+
+        Assert.Equal([3, 6, 0], new[] { Take(), Take(), Take() });
+    }
+
+    [Fact]
+    public void The_last_file_of_a_deleted_topic_stays_after_a_restart_if_a_logger_lacks_its_end()
+    {
+        var state = new TopicState();
+        Topic topic = state.Create("gone", null, 0);
+        state.Delete(topic, new LogIndex(5));
+        var storage = new MemoryStorage();
+        storage.Replace(new ExtentKey(topic.Files, 0, 0).FileName, "tmp", new byte[100], true);
+        TrimmedFiles files = FilesOfLoggerWithGap(storage, new(topic.Files, Partition: 0, First: 50, Until: 100));
+
+        files.Recover(state, new LogIndex(10));
+
+        Assert.Null(files.TakeDeletable(new LogIndex(20), 0, freeBytes: 1L << 40, isShortOfSpace: false));
+        Assert.Equal(1, files.Count);
+    }
+
+    [Theory]
     [InlineData(0, 1L << 40, false, 64)]
     [InlineData(1 << 20, 1L << 40, false, 64 + 250)]
     [InlineData(256 << 10, 1L << 40, false, 20 + 62, 100)]
@@ -87,5 +116,14 @@ public sealed class TrimmedFilesTests
         }
 
         Assert.InRange(deleted, deletedInASecond, deletedInASecond + 2);
+    }
+
+    private static TrimmedFiles FilesOfLoggerWithGap(MemoryStorage storage, ReportedGap gap)
+    {
+        var logger = new Member(new NodeId("log"), 7, MemberKind.Observer, "log:1", "");
+        var reports = new ObserverReports();
+        reports.Set(new(logger.Id, 7, new LogIndex(20), 0, 0) { ArchivedUntil = new LogIndex(21), Gaps = [gap] });
+        var port = new TopicPort { Storage = storage, Executor = new InlineDiskExecutor(), Fetch = null! };
+        return new TrimmedFiles(port, () => new Configuration([logger]), reports);
     }
 }

@@ -325,6 +325,10 @@ public sealed class LoggerRestoreTests : IDisposable
 
         Assert.Equal(["placed", "paid"], await ReadAsync(store, "orders", 2));
         Assert.Equal([refund, refund], await ReadAsync(store, "refunds", 2));
+
+        Assert.Equal(ExitCodes.Ok, _program.Run("salvage", "log0", "refunds", "-to", cut));
+        Assert.Equal(ExitCodes.Ok, Run(_program.Out, "publish", "copies", "-json"));
+        Assert.Equal([refund], await ReadAsync(store, "copies", 1));
     }
 
     [Fact]

@@ -40,8 +40,6 @@ internal interface IStoredOffsets
 /// </summary>
 internal sealed class ArchiveLosses(TopicArchive archive)
 {
-    private bool _isCounted;
-
     /// <summary>The gaps of the partitions that lack more than was given up.</summary>
     public List<OffsetGap> Gaps { get; private set; } = [];
 
@@ -56,8 +54,9 @@ internal sealed class ArchiveLosses(TopicArchive archive)
     public CopyReport? Report(ulong copiedIndex)
     {
         // Until a bucket is listed, all that is not here may be missing there too.
-        IEnumerable<OffsetGap> gaps =
-            _isCounted ? Gaps : archive.Partitions.SelectMany(one => one.GapsFrom(one.KeptFrom ?? one.First));
+        IEnumerable<OffsetGap> gaps = archive.AreLossesCounted
+            ? Gaps
+            : archive.Partitions.SelectMany(one => one.GapsFrom(one.KeptFrom ?? one.First));
         ReportedGap[] reported =
             [.. gaps.Select(gap => new ReportedGap(gap.Place.Files, gap.Place.Partition, gap.Place.First, gap.Until))];
         if (reported.Length > CopyReport.GapsMax)
@@ -74,8 +73,8 @@ internal sealed class ArchiveLosses(TopicArchive archive)
     /// <summary>Counts again, if it is known what the bucket has.</summary>
     public void Update()
     {
-        _isCounted = !archive.WaitsForUpload || archive.Stored is { IsListed: true };
-        if (!_isCounted)
+        archive.AreLossesCounted = !archive.WaitsForUpload || archive.Stored is { IsListed: true };
+        if (!archive.AreLossesCounted)
             return;
         List<OffsetGap> gaps = [];
         ulong count = 0;

@@ -78,6 +78,9 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     /// <summary>Whether a file stays, beyond the limit too, until a bucket has it.</summary>
     public bool WaitsForUpload { get; set; }
 
+    /// <summary>Whether the partitions know what they lack. With a bucket, that takes its listing.</summary>
+    public bool AreLossesCounted { get; set; }
+
     /// <summary>Whether the disk counts as full for further messages, although it has room.</summary>
     public Func<bool> IsAtReserve { get; set; } = () => false;
 
@@ -252,8 +255,8 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     {
         lock (Lock)
         {
-            static bool IsEmpty(ArchivedPartition partition) => partition is { Extents.Count: 0, Lag: 0 }
-                && partition.Missing <= partition.AcceptedLoss;
+            bool IsEmpty(ArchivedPartition partition) => partition is { Extents.Count: 0, Lag: 0 }
+                && (AreLossesCounted || !WaitsForUpload) && partition.Missing <= partition.AcceptedLoss;
             foreach (ulong files in Partitions.Where(one => one.IsDeleted).GroupBy(one => one.Files)
                 .Where(same => same.All(IsEmpty)).Select(same => same.Key).ToArray())
                 Forget(files);

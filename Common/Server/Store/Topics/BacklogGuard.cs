@@ -67,7 +67,8 @@ internal sealed class BacklogGuard(RaftNode node, TopicService topics, ObserverR
         ulong keptFrom = next.Members.Select(CompleteFrom).Append(topics.TrimmedCompleteFrom.Value).Min();
         foreach (Member holder in leaving)
         {
-            if (Array.Find(loggers, logger => NeededFrom(logger, holder) < keptFrom) is { } lacking)
+            if (Array.Find(loggers, logger => NeededFrom(logger, holder) < keptFrom || MayFillGap(logger, holder))
+                is { } lacking)
                 return WaitOrRefuse(holder, lacking, isReplaced: next.Find(holder.Id) is not null);
         }
         return null;
@@ -83,6 +84,11 @@ internal sealed class BacklogGuard(RaftNode node, TopicService topics, ObserverR
     // since under load no follower has applied the newest one.
     private ulong CompleteFrom(Member replica) =>
         KeptBy(replica) is { } kept && kept.Applied >= _beganAtCommit.Value ? kept.CompleteFrom : ulong.MaxValue;
+
+    // The index of a Logger passes its gaps. Often the gap has arisen because this replica is silent.
+    private bool MayFillGap(Member logger, Member holder) =>
+        holder.Kind != MemberKind.Observer && reports!.Find(logger) is { Gaps.Length: > 0 }
+        && (holder.Id == node.Id ? topics.DescribeKeptFiles() : KeptBy(holder)) is not { FillsGap: false };
 
     private bool IsRunning(Member logger) =>
         clock.MonotonicMicros - reports!.Find(logger)?.ReceivedAtMicros < ReportMicros;

@@ -113,7 +113,12 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
     /// <param name="applied">The files that later commands trim are still here, too.</param>
     public KeptFiles Describe(LogIndex applied)
     {
-        var kept = new KeptFiles { CompleteFrom = CompleteFrom.Value, Applied = applied.Value };
+        var kept = new KeptFiles
+        {
+            CompleteFrom = CompleteFrom.Value,
+            Applied = applied.Value,
+            FillsGap = _lacked.Count > 0 || _files.Any(file => IsLacked(file.Extent, file.Index)),
+        };
         foreach (Member logger in members().Members.Where(member => member.Kind == MemberKind.Observer))
         {
             LogIndex needed = NeededFrom(reports?.Find(logger));
@@ -158,9 +163,11 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
         IsPacing = false;
         bool hasRoom = Count <= CountMax && SpareOf(freeBytes) > 0;
         bool mayKeep = hasRoom && !isShortOfSpace;
-        if (mayKeep)
-            SetAsideLacked(durable, nowMicros);
-        if ((mayKeep ? FindReleased(nowMicros) : _lacked.First) is { } released)
+        SetAsideLacked(durable, nowMicros);
+        // Room is first made by the files that every Logger has. Publishes cannot wait for their trim to be durable.
+        bool hasCopiedFile = _files.TryPeek(out var oldest) && !IsAwaited(oldest.Index)
+            && (oldest.Index <= durable || !isShortOfSpace);
+        if ((FindReleased(nowMicros) ?? (mayKeep || hasCopiedFile ? null : _lacked.First)) is { } released)
         {
             IsPacing = mayKeep && !TryPace(released.Value.Extent, nowMicros);
             if (IsPacing)
@@ -176,7 +183,7 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
         if (index > durable)
             return null;
         // The report may have changed since the files were set aside.
-        if (!isShortOfSpace && (nowMicros < untilMicros || (hasRoom && (IsAwaited(index) || IsLacked(extent)))))
+        if (!isShortOfSpace && (nowMicros < untilMicros || (hasRoom && (IsAwaited(index) || IsLacked(extent, index)))))
             return null;
         IsPacing = mayKeep && !TryPace(extent, nowMicros);
         if (IsPacing)
@@ -188,7 +195,7 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
     private void SetAsideLacked(LogIndex durable, long nowMicros)
     {
         while (_files.TryPeek(out var file) && file.Index <= durable && nowMicros >= file.UntilMicros
-            && !IsAwaited(file.Index) && IsLacked(file.Extent))
+            && !IsAwaited(file.Index) && IsLacked(file.Extent, file.Index))
         {
             _files.Dequeue();
             _lacked.AddLast((file.Extent, file.Index));
@@ -203,7 +210,7 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
             _unreviewed = _lacked.First;
             _reviewAtMicros = nowMicros + ReviewMicros;
         }
-        while (_unreviewed is { Value: var file } && (IsLacked(file.Extent) || IsAwaited(file.Index)))
+        while (_unreviewed is { Value: var file } && (IsLacked(file.Extent, file.Index) || IsAwaited(file.Index)))
             _unreviewed = _unreviewed.Next;
         return _unreviewed;
     }
@@ -233,9 +240,11 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
 
     private double MicrosToDelete(int bytes) => 1e6 * bytes / port.DeletedBytesPerSecond;
 
-    private bool IsLacked(Extent extent)
+    private bool IsLacked(Extent extent, LogIndex trim)
     {
-        var range = new ReportedGap(extent.Key.Files, extent.Key.Partition, extent.Key.First, extent.End);
+        // Recover cannot tell where the last file of a deleted partition ends.
+        ulong end = trim <= _recovered && extent.End == extent.Key.First + 1 ? ulong.MaxValue : extent.End;
+        var range = new ReportedGap(extent.Key.Files, extent.Key.Partition, extent.Key.First, end);
         foreach (Member member in members().Members)
         {
             if (member.Kind == MemberKind.Observer && reports?.Find(member)?.Gaps is { } gaps
