@@ -92,7 +92,7 @@ internal sealed class SalvageCommand(Terminal terminal, FolderArchive archive, b
             }
             // The batches just before and after a boundary may have the same time.
             TopicBoundary[] boundaries = [.. archive.TopicOf(topic.Key)?.Boundaries ?? []];
-            int Passed(BatchPlace place) => boundaries.Count(one => one.EndOf(place.Key.Partition) <= place.First);
+            int Passed(BatchPlace place) => boundaries.CountBefore(place.Key.Partition, place.First);
             foreach (BatchPlace place in places.OrderBy(place => place.TimeMicros).ThenBy(Passed))
             {
                 stop.ThrowIfCancellationRequested();

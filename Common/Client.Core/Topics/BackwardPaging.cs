@@ -17,6 +17,14 @@ internal sealed class BackwardPaging(TopicClient client, ReadOptions options)
         ArgumentOutOfRangeException.ThrowIfGreaterThan(count, CountMax);
         TopicCursor? given = before is null ? null : Parse(before);
         TopicInfo topic = await _reading.FindAsync(mayWait: false, cancellation).ConfigureAwait(false);
+        return await _reading
+            .AcrossGrowthAsync(topic, current => SearchAsync<T>(current, count, given, cancellation), cancellation)
+            .ConfigureAwait(false);
+    }
+
+    private async ValueTask<MessagePage<T>> SearchAsync<T>(
+        TopicInfo topic, int count, TopicCursor? given, CancellationToken cancellation)
+    {
         SearchedPartition[] partitions =
             _reading.RangesOf(topic, options.Partition, given is null ? TopicPosition.End : PositionOf(topic, given));
         LastMatches found = await _reading

@@ -112,11 +112,16 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
         long untilMicros = To?.TimeMicros ?? long.MaxValue;
         TopicInfo topic =
             await FindAsync(!StopsAtEnd && from.Offsets is null, cancellation).ConfigureAwait(false);
-        int[] numbers = NumbersOf(topic, partition);
+        PartitionReader[]? readers = null;
         // All messages of a topic that was awaited are new, however many the first description shows.
-        PartitionReader[] readers = from.LastCount is { } count && !WasMissing
-            ? await FindLastAsync(topic, partition, count, cancellation).ConfigureAwait(false)
-            : [.. numbers.Select(number => ReaderOf(topic, number, OffsetOf(topic, number, from), from))];
+        if (from.LastCount is { } count && !WasMissing)
+        {
+            readers = await AcrossGrowthAsync(
+                topic, current => FindLastAsync(topic = current, partition, count, cancellation), cancellation)
+                .ConfigureAwait(false);
+        }
+        int[] numbers = NumbersOf(topic, partition);
+        readers ??= [.. numbers.Select(number => ReaderOf(topic, number, OffsetOf(topic, number, from), from))];
         var progress = new ReadingProgress(this, topic, from, numbers, readers);
         for (int passed = 0; ;)
         {
@@ -159,6 +164,25 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
         TopicInfo? topic =
             await PersistAsync(() => requests.PollAsync(name, cancellation), cancellation).ConfigureAwait(false);
         return topic?.Boundaries.HasFormerId(id) == true ? topic : null;
+    }
+
+    /// <summary>Runs a search, and begins it again if the topic gets more partitions meanwhile.</summary>
+    public async ValueTask<T> AcrossGrowthAsync<T>(
+        TopicInfo topic, Func<TopicInfo, ValueTask<T>> search, CancellationToken cancellation)
+    {
+        while (true)
+        {
+            try
+            {
+                return await search(topic).ConfigureAwait(false);
+            }
+            catch (TopicException error) when (error.Error == TopicError.NoTopic)
+            {
+                if (await FindGrownAsync(topic.Id, cancellation).ConfigureAwait(false) is not { } grown)
+                    throw;
+                topic = grown;
+            }
+        }
     }
 
     /// <summary>Runs a step of the start, and repeats it in an outage if the options say so.</summary>
@@ -205,6 +229,7 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
             Filter = Filter is null ? null : Filter.Matches,
             Hints = Hints,
             PageBytes = SearchPageBytes,
+            Boundaries = topic.Boundaries,
             PartitionsAtOnce = SearchedPartitionsAtOnce,
             ResultBytesMax = resultBytesMax,
             HasFixedEnds = hasFixedEnds,

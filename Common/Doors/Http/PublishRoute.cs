@@ -50,8 +50,10 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
         string producer = lane?.Producer ?? (hash is null ? "" : "http:" + hash);
         // The cluster would put all single messages of a lane that have no key into one partition.
         bool spreadsOne = lane is not null && messages is [{ Partition: null, Message.HasKey: false }];
-        bool divides = spreadsOne || messages is not [{ Origin: null }];
         bool hasConditions = TopicConditions.Of(context) is { MustExist: true } or { MustBeMissing: true };
+        // Conditions add the topic's id. With that and a partition, the cluster does not look before a boundary.
+        bool divides = spreadsOne || messages is not [{ Origin: null }]
+            || (hasConditions && messages[0].Partition is not null);
         for (int retries = 0; ; retries++)
         {
             if (!spreadsOne || hasConditions || !_knownTopics.TryGetValue(topic, out TopicInfo? current))

@@ -25,6 +25,15 @@ internal static class TopicBoundaries
         return partition < boundary.Ends.Count ? boundary.Ends[partition] : 0;
     }
 
+    /// <summary>How many boundaries lie before a message.</summary>
+    public static int CountBefore(this IReadOnlyList<TopicBoundary> boundaries, int partition, ulong offset)
+    {
+        int count = boundaries.Count;
+        while (count > 0 && offset < boundaries[count - 1].EndOf(partition))
+            count--;
+        return count;
+    }
+
     /// <summary>The first boundary that a reader has not reached in all partitions; null if there is none.</summary>
     public static TopicBoundary? NextFor(this IReadOnlyList<TopicBoundary> boundaries, ulong[] offsets) =>
         NextFor(boundaries, offsets, static (all, partition) => all[partition]);

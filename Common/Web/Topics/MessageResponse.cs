@@ -283,6 +283,7 @@ internal sealed class MessageResponse(
             Filter = Filter is null ? null : Filter.Matches,
             Hints = Filter?.ToHints(),
             PageBytes = NextPageBytes,
+            Boundaries = table.Topic.Boundaries,
             ResultBytesMax = _isStream ? null : pageBytesMax,
             NeedsFloor = NeedsStart,
             HasFixedEnds = !last.Before.IsEnd,

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Chorus.Common.Client;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Tests.Queues;
 
@@ -109,6 +110,34 @@ public sealed class GrowthTests : ConsumerTestBase
 
         async Task AssertRefusedAsync(TopicOptions options, string cure) => Assert.Contains(
             cure, (await Assert.ThrowsAsync<TopicException>(() => Jobs.ConfigureAsync(options).AsTask())).Message);
+    }
+
+    [Fact]
+    public async Task A_search_for_the_last_messages_begins_again_if_the_topic_grows()
+    {
+        await PublishAsync(0);
+        var reading = new TopicReading(Jobs.Requests, Jobs.Name, new ReadOptions { StopAtEnd = true });
+        TopicInfo before = await reading.FindAsync(mayWait: false, default);
+        await Jobs.ConfigureAsync(new() { Partitions = 3 });
+
+        LastMatches found = await reading.AcrossGrowthAsync(
+            before,
+            topic => reading.SearchAsync(
+                topic, reading.RangesOf(topic, null, TopicPosition.End), 5, 1 << 20, hasFixedEnds: false, default),
+            default);
+
+        Assert.Single(found.Messages);
+    }
+
+    [Fact]
+    public void Of_two_messages_with_the_same_time_the_one_behind_a_boundary_is_newer()
+    {
+        var newest = new NewestMatches(countMax: 1, bytesMax: null, [new TopicBoundary { Ends = { 0, 1 } }]);
+
+        newest.Add(new StoredMessage(1, Partition: 0, Offset: 0, TimeMicros: 7, default));
+        newest.Add(new StoredMessage(1, Partition: 1, Offset: 0, TimeMicros: 7, default));
+
+        Assert.Equal(0, Assert.Single(newest.Messages).Partition);
     }
 
     private static string KeyOf(int number) => $"key{number % Keys}";

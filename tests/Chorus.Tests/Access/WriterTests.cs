@@ -10,6 +10,7 @@ using Google.Protobuf;
 namespace Chorus.Tests.Access;
 
 [Collection(GuardedServer.Collection)]
+[Trait("Needs", "libzmq")]
 public sealed class WriterTests(GuardedServer server)
 {
     [Fact]

@@ -96,6 +96,19 @@ public sealed class TopicRouteTests(DoorServers servers) : IDisposable
     }
 
     [Fact]
+    public async Task A_message_for_a_partition_that_is_repeated_after_more_partitions_is_stored_once()
+    {
+        await AskAsync("PUT repeated-placed", """{"partitions": 2}""", 201);
+        await AskAsync("POST repeated-placed/messages?partition=1", "pay", key: "once");
+        await GrowAsync("repeated-placed", 7);
+
+        JsonNode repeat = await AskAsync("POST repeated-placed/messages?partition=1", "pay", key: "once");
+
+        Assert.True((bool)repeat["duplicate"]!);
+        Assert.Single((await AskAsync("GET repeated-placed/messages"))["messages"]!.AsArray());
+    }
+
+    [Fact]
     public async Task A_name_is_one_segment_whatever_it_contains()
     {
         await AskAsync("PUT %7Bshop%7D%2Fmessages", """{"partitions":2}""", 201);

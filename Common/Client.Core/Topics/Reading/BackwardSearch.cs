@@ -42,6 +42,9 @@ internal sealed class BackwardSearch(
 
     public required uint PageBytes { get; init; }
 
+    /// <summary>Those of the topic.</summary>
+    public IReadOnlyList<TopicBoundary> Boundaries { get; init; } = [];
+
     /// <summary>The size at which the oldest matches are left out. Null: the result has only their places.</summary>
     public long? ResultBytesMax { get; init; }
 
@@ -63,7 +66,7 @@ internal sealed class BackwardSearch(
     /// <summary>Is told after each page how much memory the matches hold, and may throw.</summary>
     public Action<long>? OnHeldBytes { get; init; }
 
-    private NewestMatches Newest => field ??= new NewestMatches(count, ResultBytesMax);
+    private NewestMatches Newest => field ??= new NewestMatches(count, ResultBytesMax, Boundaries);
 
     private ulong FirstRangeLength =>
         (ulong)Math.Max(((count - 1) / partitions.Length) + 1, Filter is null ? 1 : FilteredRangeLengthMin);
@@ -107,7 +110,7 @@ internal sealed class BackwardSearch(
 
     private bool NeedsOnlyLoggers() => !partitions.Any(partition => IsOpen(partition) && partition.HasKeptOffsets);
 
-    private bool CanChangeResult(SearchedPartition partition) => Newest.Cut.IsBefore(partition.Ceiling);
+    private bool CanChangeResult(SearchedPartition partition) => Newest.Cut.IsBefore(partition.Ceiling(Boundaries));
 
     private bool IsOpen(SearchedPartition partition) => !partition.IsFinished && CanChangeResult(partition);
 
@@ -120,7 +123,7 @@ internal sealed class BackwardSearch(
             return [.. open.Where(partition => partition.IsCrowded)];
         return open.Any(partition => partition.HasKeptOffsets)
             ? [.. open.Where(partition => partition.HasKeptOffsets)]
-            : [.. open.OrderByDescending(partition => partition.Ceiling, MessageRank.Order).Take(PartitionsAtOnce)];
+            : [.. open.OrderByDescending(one => one.Ceiling(Boundaries), MessageRank.Order).Take(PartitionsAtOnce)];
     }
 
     private bool MustStop() => _hasFinishedRound && IsTimeUp?.Invoke() == true && HasMoved();
@@ -146,7 +149,7 @@ internal sealed class BackwardSearch(
     private async ValueTask<NewestMatches?> ReadRangeAsync(SearchedPartition partition, ulong from)
     {
         ulong until = partition.SearchedFrom;
-        var matches = new NewestMatches(count, ResultBytesMax);
+        var matches = new NewestMatches(count, ResultBytesMax, Boundaries);
         long? oldestMicros = null;
         bool isNarrowed = false;
         for (ulong next = from; next < until;)
@@ -221,7 +224,7 @@ internal sealed class BackwardSearch(
             ReadResult read = await FetchAsync(partition, partition.End, until).ConfigureAwait(false);
             if (read.Outcome == ReadOutcome.Gap)
                 partition.Gap = new OffsetRange { From = read.Offset, Until = read.Next };
-            var matches = new NewestMatches(count, ResultBytesMax);
+            var matches = new NewestMatches(count, ResultBytesMax, Boundaries);
             Collect(read, until, matches);
             Newest.Merge(matches);
             partition.End = Math.Min(read.Next, until);
@@ -258,17 +261,18 @@ internal sealed class BackwardSearch(
     private LastMatches Conclude()
     {
         MessageRank certainFrom = partitions.Where(partition => !partition.IsFinished)
-            .Select(partition => partition.Ceiling).Append(MessageRank.Lowest).Max(MessageRank.Order);
+            .Select(partition => partition.Ceiling(Boundaries)).Append(MessageRank.Lowest).Max(MessageRank.Order);
         OffsetRange?[] gaps = RelevantGaps(areSkipped: false);
         ulong[] ends = [.. partitions.Select(partition => partition.End)];
         ulong[] starts = [.. ends.Zip(gaps, (end, gap) => gap?.From ?? end)];
         ulong[] earlier = [.. partitions.Select(one => Math.Max(one.SearchedFrom, Newest.DroppedUntil(one.Number)))];
         Dictionary<int, int> indexes = partitions.Index().ToDictionary(one => one.Item.Number, one => one.Index);
         List<StoredMessage> certain = [];
-        foreach (StoredMessage match in Newest.Messages.OrderBy(MessageRank.Of, MessageRank.Order))
+        foreach (StoredMessage match in Newest.Messages
+            .OrderBy(one => MessageRank.Of(one, Boundaries), MessageRank.Order))
         {
             int index = indexes[match.Partition];
-            if (MessageRank.Of(match).IsBefore(certainFrom))
+            if (MessageRank.Of(match, Boundaries).IsBefore(certainFrom))
             {
                 earlier[index] = (ulong)match.Offset + 1;
                 continue;

@@ -1,15 +1,20 @@
+using Chorus.Common.Protocol;
+
 namespace Chorus.Common.Client;
 
-/// <summary>A place in the order of a topic's messages: by the log's time, then by partition, then by offset.</summary>
-internal readonly record struct MessageRank(long TimeMicros, int Partition, ulong Offset)
+/// <summary>A place in the order of a topic's messages, which compares its fields in turn.</summary>
+/// <remarks>The log's time can stand still while a topic grows, so the boundaries before a message count too.</remarks>
+internal readonly record struct MessageRank(long TimeMicros, int Boundaries, int Partition, ulong Offset)
 {
-    public static MessageRank Lowest => new(long.MinValue, 0, 0);
+    public static MessageRank Lowest => new(long.MinValue, 0, 0, 0);
 
-    public static Comparer<MessageRank> Order { get; } = Comparer<MessageRank>.Create(
-        static (a, b) => (a.TimeMicros, a.Partition, a.Offset).CompareTo((b.TimeMicros, b.Partition, b.Offset)));
+    public static Comparer<MessageRank> Order { get; } = Comparer<MessageRank>.Create(static (a, b) =>
+        (a.TimeMicros, a.Boundaries, a.Partition, a.Offset).CompareTo(
+            (b.TimeMicros, b.Boundaries, b.Partition, b.Offset)));
 
-    public static MessageRank Of(StoredMessage message) =>
-        new(message.TimeMicros, message.Partition, (ulong)message.Offset);
+    public static MessageRank Of(StoredMessage message, IReadOnlyList<TopicBoundary> boundaries) => new(
+        message.TimeMicros, boundaries.CountBefore(message.Partition, (ulong)message.Offset), message.Partition,
+        (ulong)message.Offset);
 
     public bool IsBefore(MessageRank other) => Order.Compare(this, other) < 0;
 }
@@ -18,7 +23,8 @@ internal readonly record struct MessageRank(long TimeMicros, int Partition, ulon
 /// <param name="countMax">How many it keeps.</param>
 /// <param name="bytesMax">Their size together; a single message may be larger. Null: it keeps only their places.
 /// </param>
-internal sealed class NewestMatches(int countMax, long? bytesMax)
+/// <param name="boundaries">Those of the topic.</param>
+internal sealed class NewestMatches(int countMax, long? bytesMax, IReadOnlyList<TopicBoundary> boundaries)
 {
     private const int OverheadBytesPerMessage = 100;
 
@@ -55,7 +61,7 @@ internal sealed class NewestMatches(int countMax, long? bytesMax)
 
     private void Keep(StoredMessage message)
     {
-        _kept.Enqueue(message, MessageRank.Of(message));
+        _kept.Enqueue(message, MessageRank.Of(message, boundaries));
         Bytes += message.Bytes.Length + OverheadBytesPerMessage;
         while (_kept.TryPeek(out _, out MessageRank oldest)
             && (oldest.IsBefore(Cut) || _kept.Count > countMax || (_kept.Count > 1 && Bytes > bytesMax)))
@@ -65,7 +71,7 @@ internal sealed class NewestMatches(int countMax, long? bytesMax)
             RaiseCut(oldest with { Offset = oldest.Offset + 1 });
         }
         if (_kept.Count == countMax)
-            RaiseCut(MessageRank.Of(_kept.Peek()));
+            RaiseCut(MessageRank.Of(_kept.Peek(), boundaries));
     }
 
     private void NoteDropped(int partition, ulong until) =>

@@ -43,9 +43,6 @@ internal sealed class SearchedPartition(int number, ulong floor, ulong firstKept
     /// <summary>Whether <see cref="Gap"/> is history that no Logger has served in time.</summary>
     public bool IsGapSkipped { get; set; }
 
-    /// <summary>All messages that have not been examined rank before this, since time never goes back.</summary>
-    public MessageRank Ceiling => new(_ceilingMicros, number, SearchedFrom);
-
     /// <summary>Whether the time of the message at <see cref="SearchedFrom"/> could not lower the ceiling.</summary>
     public bool IsCeilingExact { get; private set; }
 
@@ -54,6 +51,10 @@ internal sealed class SearchedPartition(int number, ulong floor, ulong firstKept
     public bool IsCrowded => _crowdedUntil is not null;
 
     public bool HasKeptOffsets => SearchedFrom > FirstKept;
+
+    /// <summary>All messages that have not been examined rank before this, since time never goes back.</summary>
+    public MessageRank Ceiling(IReadOnlyList<TopicBoundary> boundaries) =>
+        new(_ceilingMicros, boundaries.CountBefore(number, SearchedFrom), number, SearchedFrom);
 
     /// <summary>Where the next range begins. It ends at <see cref="SearchedFrom"/>.</summary>
     public ulong NextRangeFrom(ulong firstLength)

@@ -219,7 +219,14 @@ internal sealed class InheritedArchive : IMessageSink
     }
 
     private TopicInfo? DescribeDeleted(ulong files) => _offsets.Deletions.GetValueOrDefault(files) is { } topic
-        ? new TopicInfo { Name = topic.Name, Id = topic.Id, Files = files, Settings = topic.Settings }
+        ? new TopicInfo
+        {
+            Name = topic.Name,
+            Id = topic.Id,
+            Files = files,
+            Settings = topic.Settings,
+            Boundaries = { topic.Boundaries },
+        }
         : _old.TopicOf(files);
 
     // The messages before an offset that the Logger should have, and that are in no valid part of a file.

@@ -88,7 +88,7 @@ internal sealed class BacklogGuard(RaftNode node, TopicService topics, ObserverR
     // The index of a Logger passes its gaps. Often the gap has arisen because this replica is silent.
     private bool MayFillGap(Member logger, Member holder) =>
         holder.Kind != MemberKind.Observer && reports!.Find(logger) is { Gaps.Length: > 0 }
-        && (holder.Id == node.Id ? topics.DescribeKeptFiles() : KeptBy(holder)) is not { FillsGap: false };
+        && (holder.Id == node.Self ? topics.DescribeKeptFiles() : KeptBy(holder)) is not { FillsGap: false };
 
     private bool IsRunning(Member logger) =>
         clock.MonotonicMicros - reports!.Find(logger)?.ReceivedAtMicros < ReportMicros;

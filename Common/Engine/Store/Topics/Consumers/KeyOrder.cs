@@ -172,13 +172,8 @@ internal sealed class KeyOrder
 
     private Age AgeOf(Job job) => AgeOf(job.Info.Partition, job.Info.Offset);
 
-    private Age AgeOf(uint partition, ulong offset)
-    {
-        int period = _topic.Boundaries.Count;
-        while (period > 0 && offset < _topic.Boundaries[period - 1].EndOf((int)partition))
-            period--;
-        return new Age(offset, (ushort)period, (ushort)partition);
-    }
+    private Age AgeOf(uint partition, ulong offset) =>
+        new(offset, (ushort)_topic.Boundaries.CountBefore((int)partition, offset), (ushort)partition);
 
     // Each change of a key lies between Withdraw and Offer, so that this finds the key as Offer has left it.
     private KeyJobs Withdraw(ulong keyHash)

@@ -51,8 +51,8 @@ internal sealed class Producers(TopicState topics, TopicDigest digest)
 
     /// <summary>What decides whether a publish to a partition is a repeat; null if its producer is not known.</summary>
     /// <remarks>
-    /// If the step leaves the partition to the cluster, it can be told where the step went before each boundary. A
-    /// client that chooses partitions asks for <see cref="BeforeBoundaries"/> instead.
+    /// If the step leaves the partition to the cluster, or names one without the topic's id, it can be told where the
+    /// step went before each boundary. A client that divides messages asks for <see cref="BeforeBoundaries"/> instead.
     /// </remarks>
     public TopicRecord.Types.Producer? Find(Partition partition, TopicStep step)
     {
@@ -60,11 +60,13 @@ internal sealed class Producers(TopicState topics, TopicDigest digest)
             return null;
         Topic topic = partition.Topic;
         TopicRecord.Types.Producer? furthest = Find(partition, step.Producer);
-        if (step.HasPartition || !HasAnyBeforeBoundary(topic))
+        if ((step.HasPartition && step.TopicId != 0) || !HasAnyBeforeBoundary(topic))
             return furthest;
         for (int i = 0; i < topic.Boundaries.Count; i++)
         {
-            uint chosen = TopicConditions.ChoosePartition(step, topic, topic.Boundaries[i].Ends.Count)!.Value;
+            uint chosen = step.HasPartition
+                ? step.Partition
+                : TopicConditions.ChoosePartition(step, topic, topic.Boundaries[i].Ends.Count)!.Value;
             if (Find(new Key(topic.Files, (uint)i + 1, chosen, step.Producer)) is { } former
                 && former.Sequences[^1] > (furthest?.Sequences[^1] ?? 0))
                 furthest = former;

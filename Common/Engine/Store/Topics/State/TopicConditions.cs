@@ -40,6 +40,14 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
         return null;
     }
 
+    /// <summary>Refuses more partitions for a compacted topic that has messages.</summary>
+    public static TopicReply? CheckCompactedGrowth(Topic topic) =>
+        topic.IsCompacted && topic.Partitions.Any(partition => partition.First < partition.End)
+            ? Fail(Failure.Compacted, $"topic {topic.Name} is or was compacted, and with more partitions a newer "
+                + "message or a tombstone would no longer remove the older ones of its key; copy the messages to a new "
+                + "topic")
+            : null;
+
     /// <summary>The partition of a publish; it may not exist.</summary>
     public static uint PartitionOf(TopicStep step, Topic topic, LogIndex index) =>
         step.HasPartition ? step.Partition
@@ -265,6 +273,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
 
     private TopicReply? CheckGrowth(Topic topic, int added) =>
         added <= 0 ? Fail(Failure.HasPartitions, TopicRules.HasPartitionsText(topic.Name, topic.Partitions.Length))
+        : state.Rules.GrowthRecordsBoundary && CheckCompactedGrowth(topic) is { } refusal ? refusal
         : state.PartitionCount + added > TopicLimits.AllPartitionsMax
             || state.PositionCount + (added * topic.Consumers.Count) > TopicLimits.PositionsMax
             ? Fail(Failure.Limit, $"a cluster can have {TopicLimits.AllPartitionsMax} partitions and "
