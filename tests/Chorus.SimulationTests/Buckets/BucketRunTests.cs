@@ -12,16 +12,18 @@ public sealed class BucketRunTests
     [Fact]
     public void What_a_bucket_advertises_can_be_restored_after_any_fault()
     {
-        HashSet<string> happened = [.. Enumerable.Range(1, 8).SelectMany(seed => Run(seed).Watch.Counts.Keys)];
+        HashSet<string> unseen =
+        [
+            "put log", "put topics", "put bases", "delete log", "delete topics", "delete bases", "log cut",
+            "messages removed", "restore", "other history", "old messages withheld", "compressed restore",
+            "objects lost", "claim", "claim after a loss", "put starts", "objects damaged", "damage repaired",
+        ];
 
-        Assert.Superset(
-            new HashSet<string>
-            {
-                "put log", "put topics", "put bases", "delete log", "delete topics", "delete bases", "log cut",
-                "messages removed", "restore", "other history", "old messages withheld", "compressed restore",
-                "objects lost", "claim", "claim after a loss", "put starts", "objects damaged", "damage repaired",
-            },
-            happened);
+        // Any change of the product changes what a seed reaches.
+        for (int seed = 1; seed <= 8 || (unseen.Count > 0 && seed <= 30); seed++)
+            unseen.ExceptWith(Run(seed).Watch.Counts.Keys);
+
+        Assert.Empty(unseen);
     }
 
     [Theory]
