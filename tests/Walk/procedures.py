@@ -289,7 +289,7 @@ def give_up(world, cluster, server):
 
 def replaceable(world, cluster):
     """The machines whose loss the cluster survives."""
-    if not cluster.is_running:
+    if not cluster.is_running or cluster.has_silent_recorder:
         return []
     down = [machine for machine in cluster.machines if not machine.is_on]
     return [
@@ -300,8 +300,11 @@ def replaceable(world, cluster):
 
 
 def relaunch(world, cluster, machine, new_machine):
-    for server in cluster.servers_on(machine):
+    lost = cluster.servers_on(machine)
+    # While the Logger is a member, the node may hold the last copy of what that lacks.
+    for server in sorted(lost, key=lambda one: one in cluster.nodes):
         give_up(world, cluster, server)
+    for server in lost:
         cluster.servers[server] = new_machine
         world.tool(cluster, "launch", server, *(["-host", new_machine.line] * (new_machine != machine)), "-wait", 300)
         if server == cluster.logger:
@@ -367,7 +370,7 @@ def move_logger(world, cluster):
     cluster.servers[new] = machine
 
 
-@when(lambda world, cluster: cluster.is_whole and cluster.is_reachable and world.unused())
+@when(lambda world, one: one.is_whole and one.is_reachable and not one.has_silent_recorder and world.unused())
 def move_node(world, cluster):
     """Adds a node and removes another. The application's folder is updated only if the tool insists."""
     old = world.random.choice(cluster.nodes)

@@ -87,6 +87,11 @@ class Cluster:
         return self.recording.is_current and self.recording.owner.is_running and self.recording.machine.is_on
 
     @property
+    def has_silent_recorder(self):
+        """Whether it has another cluster's Logger as a member, and that is down. Client wait would wait for it."""
+        return self.recording is not None and self.recording.is_current and not self.is_recorded
+
+    @property
     def is_reachable(self):
         """Whether a push can reach all that has its keys."""
         return self.is_whole and (self.recording is None or self.recording.machine.is_on)
