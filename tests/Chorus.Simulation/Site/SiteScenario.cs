@@ -39,7 +39,7 @@ internal sealed class SiteScenario
     private const long HeartbeatBytesPerSecond = 1_500;
 
     // The records and catalogs of the topics that the load creates.
-    private const long NewTopicsBytesPerSecond = 1_000;
+    private const long NewTopicsBytesPerSecond = 1_300;
 
     private readonly Cluster _cluster;
     private readonly SimulationContext _context;
