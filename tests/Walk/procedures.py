@@ -380,9 +380,12 @@ def move_node(world, cluster):
     cluster.servers[f"node{number}"] = machine
     world.client("wait", "-voters", len(cluster.nodes), "-time", 300, *cluster.keyring)
     if len(cluster.nodes) == 2:
-        outcome = world.try_tool(cluster, "remove", old, "-yes", "-wait", 300)
-        if outcome.code != 0:
-            hand_out(world, cluster)
+        # The tool names one application at a time that would be cut off.
+        for _ in ["app", *cluster.callers]:
+            outcome = world.try_tool(cluster, "remove", old, "-yes", "-wait", 300)
+            if not (advice := re.search(r"cut off\. Run admit (\S+ -out \S+),", outcome.text)):
+                break
+            push(world, cluster, "admit", *advice[1].split())
     remove(world, cluster, old)
     if cluster.servers_on(cluster.servers[old]) == [old]:
         leave(world, cluster, cluster.servers[old])
