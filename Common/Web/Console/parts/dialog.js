@@ -132,7 +132,10 @@ export async function openPanel(page, { name, title, load }) {
   const body = h("div", { class: "panel-body" }, empty("Loading…"));
   const close = () => dialog.close();
   const head = h("div", { class: "panel-head" }, h("h2", null, title), button("Close", close));
-  const onclick = (event) => event.target === dialog && close();
+  // A handler that returned false would cancel the clicks on all links in the panel.
+  const onclick = (event) => {
+    if (event.target === dialog) close();
+  };
   const dialog = h("dialog", { class: "panel", "aria-label": title, onclick }, h("div", null, head, body));
   dialog.addEventListener("close", () => page.signal.aborted || leavePanel());
   enterPanel(name);
