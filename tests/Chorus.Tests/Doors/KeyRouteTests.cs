@@ -24,6 +24,14 @@ public sealed class KeyRouteTests(DoorServers servers)
         Assert.Equal(HttpStatusCode.NotFound, (await SendAsync(HttpMethod.Get, "key/foo")).StatusCode);
     }
 
+    [Theory]
+    [InlineData("GET", "keys?key=a&at=1")]
+    [InlineData("GET", "key?prefix=a&at=1")]
+    [InlineData("GET", "watch?prefix=a&to=0s")]
+    [InlineData("DELETE", "key/a?at=1")]
+    public async Task A_route_of_the_present_refuses_a_moment(string method, string path) =>
+        Assert.Equal(HttpStatusCode.BadRequest, (await SendAsync(new HttpMethod(method), path)).StatusCode);
+
     [Fact]
     public async Task A_write_depends_on_the_version_that_was_read()
     {
