@@ -171,7 +171,8 @@ class World:
         if self.random.random() < INTERRUPTED_SHARE and may_interrupt:
             self.say(f"timeout -s KILL {delay:.1f} Client {shlex.join(words)}")
             outcome = self._run(["timeout", "--foreground", "-s", "KILL", f"{delay:.1f}", TOOL, *words])
-            if outcome.code != 137:
+            # timeout ends with 124 if the command has ended by itself just before the signal.
+            if outcome.code not in (124, 137):
                 return outcome
             killed = outcome.text
         self.say(f"Client {shlex.join(words)}")
