@@ -222,7 +222,11 @@ def retire(world, cluster):
     world.leftovers += cluster.machines
     cluster.servers = {}
     if cluster.recording and cluster.recording.owner.is_whole:
-        remove(world, cluster.recording.owner, f"{cluster.name}-{cluster.recording.owner.logger}")
+        owner = cluster.recording.owner
+        if cluster.recording.machine is owner.servers.get(owner.logger):
+            # This is how a removal leaves the Logger if it is killed in the middle of the restart.
+            world.ssh(cluster.recording.machine, f"systemctl stop chorus-logger@{owner.logger}")
+        remove(world, owner, f"{cluster.name}-{owner.logger}")
 
 
 def owner_for(world, guest):

@@ -156,10 +156,12 @@ internal sealed class SystemdTarget(LaunchContext context) : RemoteTarget(contex
         return hasStopped;
     }
 
-    /// <summary>Gives a server the command line of a changed plan. One that is stopped stays so.</summary>
+    /// <summary>Gives a server the command line of a changed plan. One that was shut down stays so.</summary>
     public async Task ReconfigureAsync(ClusterPlan plan, ServerProcess server)
     {
-        if (await CallAsync(plan, server, "probe").ConfigureAwait(false) is ["stopped" or "absent"])
+        // An earlier try may have been interrupted in the middle of its restart.
+        if (await CallAsync(plan, server, "probe").ConfigureAwait(false) is ["stopped" or "absent"]
+            && await CallAsync(plan, server, "is_enabled").ConfigureAwait(false) is not ["yes"])
         {
             ServerProcess contact = plan.NodesOf(server.Group).OrderBy(node => IsTaken(plan.HostOf(node))).First();
             plan = await new ServiceFiles(Context, plan).WithPresentGuestsAsync(server).ConfigureAwait(false);

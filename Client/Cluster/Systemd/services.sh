@@ -44,6 +44,12 @@ probe() {
   done
 }
 
+# is_enabled DATA: says whether a reboot would start it.
+is_enabled() {
+  choose "$1"
+  if systemctl is-enabled --quiet "$unit" 2>/dev/null; then say yes; else say no; fi
+}
+
 # Says "guarded" if the server itself refuses to found a cluster, or if systemd mounts its volume before it starts.
 look_at_empty() {
   # boot deletes the file of a replica that seems wiped, and a missing bind mount can look like that.
