@@ -12,7 +12,7 @@ import runner
 from replicas import ROOT, Replicas, wait
 from runner import Options, Result
 
-PACKAGES = "bullmq@6.9.0", "ioredis@6.2.0"
+PACKAGES = "bullmq@6.9.14", "ioredis@6.2.0"
 CALLERS = 32
 # The last one has the option enableAutoPipelining of ioredis.
 CHORUS, BULLMQ, PIPELINED = "Chorus", "BullMQ", "BullMQ, pipelined"

@@ -78,7 +78,7 @@ async function follow(user, onConnect) {
 
 async function publishFor(duration) {
   const start = performance.now();
-  for (let sent = 0; sent < rate * duration; ) {
+  for (let sent = 0; sent < rate * duration;) {
     await sleep(BATCH_MS);
     const due = rate * Math.min(duration, (performance.now() - start) / 1_000);
     const value = `${performance.now()}`.padEnd(100);

@@ -37,7 +37,7 @@ def build_project(name, builds=True):
     folder = os.path.join(ROOT, "bench", name)
     if builds:
         subprocess.run(["dotnet", "build", folder, "-c", "Release", "-v", "quiet", "--nologo"], check=True, stdout=sys.stderr)
-    return ["dotnet", f"{folder}/bin/Release/net10.0/{name}Bench.dll"]
+    return ["dotnet", f"{folder}/bin/Release/net11.0/{name}Bench.dll"]
 
 
 class Late(Exception):

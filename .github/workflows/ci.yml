@@ -31,7 +31,7 @@ jobs:
           init-shell: none
       - uses: actions/setup-node@v4
         with:
-          node-version: 22
+          node-version: 26
       # Root installs the other tools, and creates the namespaces and the small disk that some tests need.
       - name: Test
         if: github.event_name != 'schedule'
@@ -74,7 +74,7 @@ jobs:
           init-shell: none
       - uses: actions/setup-node@v4
         with:
-          node-version: 22
+          node-version: 26
       - name: Test
         run: scripts/test --long ${{ matrix.part }}
       - uses: actions/upload-artifact@v4
@@ -104,7 +104,7 @@ jobs:
       - name: Build
         run: dotnet build tests/Chorus.PlatformCheck -c Release -p:WithPrograms=true
       - name: Test
-        working-directory: tests/Chorus.PlatformCheck/bin/Release/net10.0
+        working-directory: tests/Chorus.PlatformCheck/bin/Release/net11.0
         run: |
           dotnet Kvstore.dll -id node0 -data data/node0 &
           server=$!

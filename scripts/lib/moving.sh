@@ -16,13 +16,13 @@ moving() {
 
 # The README's worker, with the team's prefix and keyring.
 build_worker() {
-  local libraries=$root/Client/bin/Release/net10.0
+  local libraries=$root/Client/bin/Release/net11.0
   mkdir kitchen
   block README.md AddChorusConsumer |
     sed -E 's/"(orders|bills|served)/"shop.\1/g; s/"127.0.0.1:11000[^"]*"/ChorusClientOptions.FromKeyring(args[0])/' >kitchen/Program.cs
   cat >kitchen/kitchen.csproj <<PROJECT
 <Project Sdk="Microsoft.NET.Sdk.Web">
-  <PropertyGroup><TargetFramework>net10.0</TargetFramework><ImplicitUsings>enable</ImplicitUsings></PropertyGroup>
+  <PropertyGroup><TargetFramework>net11.0</TargetFramework><ImplicitUsings>enable</ImplicitUsings></PropertyGroup>
   <ItemGroup><Reference Include="$libraries/Chorus.*.dll;$libraries/Google.Protobuf.dll" /></ItemGroup>
 </Project>
 PROJECT

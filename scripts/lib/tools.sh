@@ -13,9 +13,9 @@ aiohttp=$root/artifacts/aiohttp
 frameworks=$root/artifacts/frameworks
 jest=$root/artifacts/jest
 biome=$root/artifacts/biome
-biome_version=2.6.9
+biome_version=2.6.13
 typescript=$root/artifacts/typescript
-typescript_version=5.9.3
+typescript_version=7.1.2
 
 # has TOOL
 has() {
@@ -28,7 +28,7 @@ has() {
     ruff | mypy) command -v "$1" || [ -x "$linters/bin/$1" ] ;;
     biome) [ "$("$biome/node_modules/.bin/biome" --version)" = "Version: $biome_version" ] ;;
     tsc) [ "$("$typescript/node_modules/.bin/tsc" --version)" = "Version $typescript_version" ] ;;
-    node) node -e 'process.exit(parseInt(process.versions.node) >= 20 ? 0 : 1)' ;;
+    node) node -e 'process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)' ;;
     aiohttp) "$aiohttp/bin/python3" -c 'import aiohttp' ;;
     keyring-clients) has libzmq && has openssl && has node && has aiohttp ;;
     postgresql) compgen -G '/usr/lib/postgresql/*/bin/initdb' ;;
@@ -67,10 +67,9 @@ install_tool() {
     pyzmq) apt_install python3-zmq ;;
     memcached-clients) apt_install libmemcached-tools python3-pymemcache ;;
     kafka-python) apt_install python3-kafka ;;
-    # Platformatic 1.35 needs Node 20.19, and version 2 needs Node 22.
     kafka-node)
       command -v npm || apt_install npm
-      npm install --prefix "$kafka_node" --ignore-scripts --no-audit --no-fund kafkajs@2.2.4 @platformatic/kafka@1.35.0 ;;
+      npm install --prefix "$kafka_node" --ignore-scripts --no-audit --no-fund kafkajs@2.2.4 @platformatic/kafka@2.20.0 ;;
     ruff | mypy) micromamba create -y -p "$linters" --override-channels -c conda-forge ruff mypy ;;
     biome)
       command -v npm || apt_install npm
@@ -78,12 +77,12 @@ install_tool() {
     tsc)
       command -v npm || apt_install npm
       npm install --prefix "$typescript" --ignore-scripts --no-audit --no-fund "typescript@$typescript_version" ;;
-    node) apt_install nodejs npm ;;
+    node) echo "Node.js 26 is at https://nodejs.org" ;;
     # With the oldest Python that the client supports.
     aiohttp) micromamba create -y -p "$aiohttp" --override-channels -c conda-forge python=3.10 pip aiohttp ;;
     frameworks)
       bring postgresql node
-      npm install --prefix "$jest" --ignore-scripts --no-audit --no-fund jest@29.7.0
+      npm install --prefix "$jest" --ignore-scripts --no-audit --no-fund jest@30.5.2
       micromamba create -y -p "$frameworks" --override-channels -c conda-forge \
         python=3.12 pip aiohttp fastapi uvicorn httpx 'django>=5.1' psycopg psycopg-pool sqlalchemy pytest ;;
     wheel) apt_install python3-pip python3-setuptools python3-wheel ;;

@@ -1,5 +1,4 @@
 using System.Net;
-using System.Net.Http.Json;
 using Chorus.Tests.Kafka;
 using TeamChat;
 

@@ -82,7 +82,7 @@ export class Pages {
 
   /** @param {Fields} parameters */
   async getAfterGaps(parameters) {
-    for (let asked = parameters; ; ) {
+    for (let asked = parameters; ;) {
       try {
         return await this.get(asked);
       } catch (error) {

@@ -91,7 +91,8 @@ export class Servers {
 
   /**
    * @param {string | string[]} servers
-   * @param {{token?: string, timeoutMs?: number, fetch: typeof fetch, onError: (error: unknown) => void}} options
+   * @param {{token?: string, timeoutMs?: number, fetch: typeof globalThis.fetch,
+   *   onError: (error: unknown) => void}} options
    */
   constructor(servers, { token, timeoutMs, fetch, onError }) {
     const urls = typeof servers === "string" ? servers.split(",") : (servers ?? []);

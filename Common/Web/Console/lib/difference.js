@@ -33,7 +33,7 @@ function align(old, now) {
     }
   }
   const parts = [];
-  for (let i = 0, j = 0; i < old.length || j < now.length; ) {
+  for (let i = 0, j = 0; i < old.length || j < now.length;) {
     if (old[i] === now[j]) {
       parts.push(["same", old[i++]]);
       j++;

@@ -66,7 +66,7 @@ class BackwardScan extends PartitionScan {
     let from = Math.max(this.floor, this.at - this.window);
     let floor = this.floor;
     let found = [];
-    for (let next = from; next < this.at; ) {
+    for (let next = from; next < this.at;) {
       const page = await this.read(next, this.at - next, signal);
       found = found.concat(page.messages.filter((message) => message.offset < this.at));
       if (page.isGap) from = floor = Math.min(this.at, page.next_offset);
@@ -137,7 +137,7 @@ export class Scan {
 
   /** Adds up to `count` messages to `found`, and calls `onProgress` before each round of requests. */
   async take(count, found, signal, onProgress = () => {}) {
-    for (let taken = 0; taken < count && !this.isDone; ) {
+    for (let taken = 0; taken < count && !this.isDone;) {
       const ready = this.parts.filter((part) => part.buffer.length > 0);
       const empty = this.parts.filter((part) => part.buffer.length === 0 && !part.isDone);
       // A search shows a match at once, although a partition that is not searched so far may have a closer one.
