@@ -1,3 +1,4 @@
+using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Json.Nodes;
@@ -26,6 +27,12 @@ internal sealed class Answer(Terminal terminal, bool json)
 
     public bool IsJson => json;
 
+    /// <summary>What is not yet printed. Who adds to it calls <see cref="Flush"/> before waiting or ending.</summary>
+    public LineBuffer Lines { get; } = new();
+
+    /// <summary>Whether answers stay in <see cref="Lines"/>, because more follow at once.</summary>
+    public bool HoldsAnswers { get; set; }
+
     /// <summary>Whether rows are printed as CSV. Failures are then told as for people.</summary>
     public bool IsCsv { get; init; }
 
@@ -48,35 +55,55 @@ internal sealed class Answer(Terminal terminal, bool json)
     /// <summary>Prints an answer to standard output.</summary>
     public void Tell(string text, Func<JsonNode> node)
     {
-        Print(json ? Line(node()) : text);
-        terminal.Out.Flush();
+        Lines.Add(json ? Line(node()) : text);
+        Lines.EndLine();
+        EndAnswer();
     }
 
-    /// <summary>Prints a line without a flush. A <see cref="Field"/> in it keeps its bytes.</summary>
-    public void Print(string line)
+    /// <summary>The same for an answer with keys or values, which writes the fields of its JSON object.</summary>
+    public void TellFields(string text, Action<Utf8JsonWriter> writeFields)
     {
-        if (ByteText.IsText(line) || !ByteText.TryEncode(line + "\n", out byte[]? bytes))
+        if (json)
         {
-            terminal.Out.Write(line + "\n");
-            return;
+            writeFields(Lines.BeginObject());
+            Lines.EndObject();
         }
+        else
+        {
+            Lines.Add(text);
+            Lines.EndLine();
+        }
+        EndAnswer();
+    }
+
+    /// <summary>Prints <see cref="Lines"/>.</summary>
+    public void Flush()
+    {
         terminal.Out.Flush();
-        terminal.OutBytes.Write(bytes);
+        Lines.MoveTo(terminal.OutBytes);
+    }
+
+    /// <summary>The same, if they are enough for a write.</summary>
+    public void FlushIfFull()
+    {
+        if (Lines.IsFull)
+            Flush();
     }
 
     /// <summary>A key or value as a part of a line: made harmless for a terminal, and otherwise exact.</summary>
     /// <exception cref="ChorusException">The line goes to a file or pipe, and the bytes would break it.</exception>
-    public string Field(KeyText text, ReadOnlySpan<byte> bytes)
+    public ReadOnlySpan<byte> FieldBytes(KeyText text, ReadOnlySpan<byte> bytes)
     {
         // No such line is printed.
         if (json)
-            return "";
+            return [];
         if (terminal.IsOutputTerminal || text.IsHex)
-            return text.OneLine(bytes);
-        if (bytes.Contains((byte)'\n'))
-            throw LineBreakIn("a key or value");
-        return ByteText.Decode(bytes);
+            return Encoding.UTF8.GetBytes(text.OneLine(bytes));
+        return bytes.Contains((byte)'\n') ? throw LineBreakIn("a key or value") : bytes;
     }
+
+    /// <summary>The same as <see cref="ByteText"/>.</summary>
+    public string Field(KeyText text, ReadOnlySpan<byte> bytes) => ByteText.Decode(FieldBytes(text, bytes));
 
     /// <summary>The failure for data that a file or pipe cannot get unchanged as one line.</summary>
     public static ChorusException LineBreakIn(string what) => ChorusException.Failed(
@@ -86,6 +113,8 @@ internal sealed class Answer(Terminal terminal, bool json)
     /// <summary>Prints a failure to standard error. Returns its exit code.</summary>
     public int Fail(ChorusException failure)
     {
+        // Both streams may lead to one place.
+        Lines.MoveTo(terminal.OutBytes);
         CommandErrors.Write(terminal.Error, failure, json);
         return failure.ExitCode;
     }
@@ -119,4 +148,11 @@ internal sealed class Answer(Terminal terminal, bool json)
 
     /// <summary>One line of JSON, letters of every script as they are.</summary>
     public static string Line(JsonNode node) => node.ToJsonString(OneLine);
+
+    /// <summary>Prints the answer that was added to <see cref="Lines"/>, unless answers are held.</summary>
+    public void EndAnswer()
+    {
+        if (!HoldsAnswers || Lines.IsFull)
+            Flush();
+    }
 }

@@ -59,6 +59,16 @@ internal sealed record Terminal
     public Task<string?> ReadLineAsync(CancellationToken stop) =>
         Task.Run(In.ReadLine, CancellationToken.None).WaitAsync(stop);
 
+    /// <summary>Prints lines, through the result of <see cref="OpenPipe"/> if there is one.</summary>
+    /// <returns>False if the reader has closed that pipe.</returns>
+    public bool TryPrint(LineBuffer lines, OutputPipe? pipe)
+    {
+        if (pipe is not null)
+            return pipe.TryWrite(lines.Written);
+        lines.MoveTo(OutBytes);
+        return true;
+    }
+
     /// <summary>Runs a command that prints without end, and stops it once the reader has closed the pipe.</summary>
     public async Task<int> WhileReadAsync(Func<CancellationToken, Task<int>> run, CancellationToken stop)
     {

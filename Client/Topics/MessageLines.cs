@@ -1,9 +1,8 @@
-using System.Buffers;
-using System.Globalization;
-using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Unicode;
+using Chorus.Client.Commands;
 using Chorus.Common.Client;
+using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Topics;
@@ -13,29 +12,23 @@ namespace Chorus.Client.Topics;
 /// <param name="isHex">Whether all keys and values are written in hexadecimal.</param>
 internal sealed class MessageLines(bool namesTopics, bool isHex)
 {
-    private const string TimeForm = "yyyy-MM-ddTHH:mm:ss.ffffffZ";
+    private static readonly KeyText HeaderText = new(hex: false);
 
-    private static readonly JsonWriterOptions JsonOptions =
-        new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping, SkipValidation = true };
-
+    private readonly KeyText _text = new(isHex);
     private (long Micros, string Text) _time = (-1, "");
 
     /// <summary>Whether each line says that it must return to the topic that it names.</summary>
     public bool AreSalvaged { get; init; }
 
     /// <summary>Appends a line for each message.</summary>
-    public void Add(IBufferWriter<byte> lines, string topic, IEnumerable<StoredMessage> page)
+    public void Add(LineBuffer lines, string topic, IEnumerable<StoredMessage> page)
     {
-        using var json = new Utf8JsonWriter(lines, JsonOptions);
         foreach (StoredMessage stored in page)
         {
             TopicMessage message = TopicMessage.Parser.ParseFrom(stored.Bytes.Span);
             if (stored.TimeMicros != _time.Micros)
-            {
-                DateTime time = DateTime.UnixEpoch.AddTicks(stored.TimeMicros * TimeSpan.TicksPerMicrosecond);
-                _time = (stored.TimeMicros, time.ToString(TimeForm, CultureInfo.InvariantCulture));
-            }
-            json.WriteStartObject();
+                _time = (stored.TimeMicros, Moment.TextOf(stored.TimeMicros));
+            Utf8JsonWriter json = lines.BeginObject();
             if (namesTopics)
                 json.WriteString("topic"u8, topic);
             if (AreSalvaged)
@@ -46,28 +39,17 @@ internal sealed class MessageLines(bool namesTopics, bool isHex)
             if (message.TimeMs != 0)
                 json.WriteNumber("producer_time_ms"u8, message.TimeMs);
             if (message.HasKey)
-                AddBytes(json, "key", message.Key.Span, isHex);
+                _text.Add(json, "key", message.Key.Span);
             if (message.HasValue)
-                AddBytes(json, "value", message.Value.Span, isHex);
+                _text.Add(json, "value", message.Value.Span);
             if (stored is { IsCompacted: true, IsTombstone: true })
                 json.WriteBoolean("tombstone"u8, true);
             if (message.Headers.Count > 0)
                 AddHeaders(json, message.Headers);
             if (!FitObject(message.Headers))
                 AddHeaderList(json, message.Headers);
-            json.WriteEndObject();
-            json.Flush();
-            json.Reset();
-            lines.Write("\n"u8);
+            lines.EndObject();
         }
-    }
-
-    private static void AddBytes(Utf8JsonWriter json, string name, ReadOnlySpan<byte> bytes, bool isHex)
-    {
-        if (!isHex && Utf8.IsValid(bytes))
-            json.WriteString(name, bytes);
-        else
-            json.WriteString(isHex ? name : name + "_hex", Convert.ToHexStringLower(bytes));
     }
 
     // Parsers keep only one value of a name, so those of a header that repeats are also listed.
@@ -107,9 +89,9 @@ internal sealed class MessageLines(bool namesTopics, bool isHex)
         foreach (TopicHeader header in headers)
         {
             json.WriteStartObject();
-            AddBytes(json, "name", header.Name.Span, isHex: false);
+            HeaderText.Add(json, "name", header.Name.Span);
             if (header.HasValue)
-                AddBytes(json, "value", header.Value.Span, isHex: false);
+                HeaderText.Add(json, "value", header.Value.Span);
             json.WriteEndObject();
         }
         json.WriteEndArray();

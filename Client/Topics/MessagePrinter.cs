@@ -1,6 +1,3 @@
-using System.Buffers;
-using System.Text;
-using System.Text.Unicode;
 using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
@@ -18,11 +15,9 @@ internal sealed class MessagePrinter(TopicOperations topics, long count = long.M
     // After Ctrl-C, a write that takes longer is abandoned.
     private static readonly TimeSpan LastWrite = TimeSpan.FromSeconds(1);
 
-    // The control characters except tab, and the first byte of those above 127.
-    private static readonly SearchValues<byte> Suspect = SearchValues.Create(
-        [.. Enumerable.Range(0, 32).Where(code => code != '\t').Select(code => (byte)code), (byte)0x7F, (byte)0xC2]);
+    private static readonly PlainText Printable = new("\t");
 
-    private readonly ArrayBufferWriter<byte> _lines = new();
+    private readonly LineBuffer _lines = new();
     private readonly MessageLines _json = new(namesTopics, topics.Text.IsHex);
     private readonly SemaphoreSlim _turn = new(1);
     private readonly OutputPipe? _pipe = topics.Terminal.OpenPipe();
@@ -83,36 +78,17 @@ internal sealed class MessagePrinter(TopicOperations topics, long count = long.M
     {
         if (page.Count == 0)
             return _pipe is not { IsClosed: true };
-        _lines.ResetWrittenCount();
+        _lines.Clear();
         if (topics.Answer.IsJson)
             _json.Add(_lines, topic, page);
         else if (topics.Answer.IsCsv)
             MessageRows.Add(_lines, topic, page);
         else
             page.ForEach(message => AddValue(topic, message));
-        Task<bool> write = Task.Run(Write, CancellationToken.None);
+        Task<bool> write = Task.Run(() => topics.Terminal.TryPrint(_lines, _pipe), CancellationToken.None);
         await ((Task)write).WaitAsync(topics.Stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await ((Task)write).WaitAsync(LastWrite).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         return write.IsCompleted && await write.ConfigureAwait(false);
-    }
-
-    private static bool IsPrintable(ReadOnlySpan<byte> value)
-    {
-        for (ReadOnlySpan<byte> rest = value; rest.IndexOfAny(Suspect) is >= 0 and var at; rest = rest[(at + 1)..])
-        {
-            if (rest[at..] is not [0xC2, >= 0xA0, ..])
-                return false;
-        }
-        return Utf8.IsValid(value);
-    }
-
-    private bool Write()
-    {
-        if (_pipe is not null)
-            return _pipe.TryWrite(_lines.WrittenSpan);
-        topics.Terminal.OutBytes.Write(_lines.WrittenSpan);
-        topics.Terminal.OutBytes.Flush();
-        return true;
     }
 
     private void AddValue(string topic, StoredMessage message)
@@ -124,19 +100,18 @@ internal sealed class MessagePrinter(TopicOperations topics, long count = long.M
             _hasNotedTombstone = true;
         }
         if (namesTopics)
-            Encoding.UTF8.GetBytes($"{topic}\t", _lines);
+            _lines.Add($"{topic}\t");
         if (topics.Text.IsHex)
-            Encoding.UTF8.GetBytes(topics.Text.Show(value), _lines);
-        else if (!topics.Terminal.IsOutputTerminal || IsPrintable(value))
-            _lines.Write(value);
+            _lines.Add(topics.Text.Show(value));
+        else if (!topics.Terminal.IsOutputTerminal || Printable.Matches(value))
+            _lines.Add(value);
         else
         {
-            string line = string.Join('\t', topics.Text.Show(value).Split('\t').Select(KeyText.Printable));
-            Encoding.UTF8.GetBytes(line, _lines);
+            _lines.Add(string.Join('\t', topics.Text.Show(value).Split('\t').Select(KeyText.Printable)));
             if (!_hasReplaced)
                 topics.Warn("note: control characters and invalid UTF-8 are replaced; -o json and -hex are exact");
             _hasReplaced = true;
         }
-        _lines.Write("\n"u8);
+        _lines.EndLine();
     }
 }

@@ -44,8 +44,13 @@ internal static class CommandErrors
     }
 
     /// <summary>Replaces control characters: messages quote keys, values and files, and terminals obey them.</summary>
-    internal static string Printable(string text) =>
-        string.Concat(ByteText.Show(text).Select(letter => IsControl(letter) ? '\ufffd' : letter));
+    internal static string Printable(string text)
+    {
+        char[] letters = ByteText.Show(text).ToCharArray();
+        foreach (ref char letter in letters.AsSpan())
+            letter = IsControl(letter) ? '\ufffd' : letter;
+        return new string(letters);
+    }
 
     // An override of the writing direction would reorder the rest of the line.
     private static bool IsControl(char letter) =>

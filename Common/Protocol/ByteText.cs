@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Diagnostics.CodeAnalysis;
 using System.Text;
+using System.Text.Unicode;
 
 namespace Chorus.Common.Protocol;
 
@@ -20,6 +21,8 @@ internal static class ByteText
     /// <summary>The string of bytes.</summary>
     public static string Decode(ReadOnlySpan<byte> bytes)
     {
+        if (Utf8.IsValid(bytes))
+            return Encoding.UTF8.GetString(bytes);
         var text = new StringBuilder(bytes.Length);
         Span<char> letters = stackalloc char[2];
         while (!bytes.IsEmpty)
@@ -40,7 +43,12 @@ internal static class ByteText
     /// <returns>False when it stands for none: a half of a surrogate pair is in it, or <see cref="Lost"/>.</returns>
     public static bool TryEncode(string text, [NotNullWhen(true)] out byte[]? bytes)
     {
-        var output = new ArrayBufferWriter<byte>(Math.Max(1, text.Length));
+        if (IsText(text))
+        {
+            bytes = Encoding.UTF8.GetBytes(text);
+            return true;
+        }
+        var output = new ArrayBufferWriter<byte>(text.Length);
         ReadOnlySpan<char> rest = text;
         while (!rest.IsEmpty)
         {
@@ -63,11 +71,11 @@ internal static class ByteText
     public static bool IsText(string text)
     {
         ReadOnlySpan<char> rest = text;
-        while (!rest.IsEmpty)
+        while (rest.IndexOfAnyInRange('\uD800', '\uDFFF') is >= 0 and var at)
         {
-            if (Rune.DecodeFromUtf16(rest, out _, out int consumed) != OperationStatus.Done)
+            if (at + 1 == rest.Length || !char.IsSurrogatePair(rest[at], rest[at + 1]))
                 return false;
-            rest = rest[consumed..];
+            rest = rest[(at + 2)..];
         }
         return true;
     }

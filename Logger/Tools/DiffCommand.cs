@@ -125,10 +125,12 @@ internal sealed class DiffCommand(ToolContext context)
             {
                 json.WriteNumber("index", index.Value);
                 json.WriteBoolean("known_committed", IsKnown(a, index) || IsKnown(b, index));
-                json.WritePropertyName("a");
-                RecordJson.Write(json, left.Header, left.Payload, a.Commit);
-                json.WritePropertyName("b");
-                RecordJson.Write(json, right.Header, right.Payload, b.Commit);
+                json.WriteStartObject("a");
+                RecordJson.WriteFields(json, left.Header, left.Payload, a.Commit);
+                json.WriteEndObject();
+                json.WriteStartObject("b");
+                RecordJson.WriteFields(json, right.Header, right.Payload, b.Commit);
+                json.WriteEndObject();
             }
             json.WriteEndObject();
         }

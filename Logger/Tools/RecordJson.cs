@@ -14,36 +14,34 @@ internal static class RecordJson
     /// <summary>Letters of every script as they are.</summary>
     public static readonly JsonWriterOptions Options = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
-    /// <summary>Writes an object.</summary>
+    /// <summary>Writes the fields of a record.</summary>
     /// <param name="json">Where to.</param>
     /// <param name="header">Header of the record.</param>
     /// <param name="payload">Its payload.</param>
     /// <param name="commit">Last index known to be committed; null: it is not known.</param>
     /// <param name="outcome">What came of it, if it is a conditional write.</param>
-    public static void Write(
+    public static void WriteFields(
         Utf8JsonWriter json, in RecordHeader header, ReadOnlySpan<byte> payload, LogIndex? commit,
         LoggedOutcome outcome = LoggedOutcome.None)
     {
-        json.WriteStartObject();
-        json.WriteNumber("index", header.Index.Value);
-        json.WriteNumber("term", header.Term.Value);
-        json.WriteString("time", ToolText.Time(header.TimeMicros));
-        json.WriteNumber("time_us", header.TimeMicros);
-        json.WriteString("kind", ToolFlags.NameOf(header.Kind));
-        json.WriteString("chain", header.Chain.ToString("x16", CultureInfo.InvariantCulture));
-        json.WriteNumber("bytes", header.RecordLength);
+        json.WriteNumber("index"u8, header.Index.Value);
+        json.WriteNumber("term"u8, header.Term.Value);
+        json.WriteString("time"u8, ToolText.Time(header.TimeMicros));
+        json.WriteNumber("time_us"u8, header.TimeMicros);
+        json.WriteString("kind"u8, ToolFlags.NameOf(header.Kind));
+        json.WriteString("chain"u8, header.Chain.ToString("x16", CultureInfo.InvariantCulture));
+        json.WriteNumber("bytes"u8, header.RecordLength);
         if (commit is { } known)
-            json.WriteBoolean("known_committed", header.Index <= known);
+            json.WriteBoolean("known_committed"u8, header.Index <= known);
         if (CommandText.WriterOf(header, payload) is { } writer)
-            json.WriteString("writer", writer);
+            json.WriteString("writer"u8, writer);
         if (outcome != LoggedOutcome.None)
-            json.WriteString("outcome", NameOf(outcome));
+            json.WriteString("outcome"u8, NameOf(outcome));
         WritePayload(json, header.Kind, payload);
         if (TopicStepText.Read(header.Kind, payload) is { } steps)
             TopicStepText.Write(json, steps);
         if (ShardStepText.VersionOf(header, payload) is { } version)
-            json.WriteNumber("version", version);
-        json.WriteEndObject();
+            json.WriteNumber("version"u8, version);
     }
 
     private static string NameOf(LoggedOutcome outcome) => outcome switch
@@ -64,9 +62,9 @@ internal static class RecordJson
         }
         else if (kind == RecordKind.Session && SessionRecord.TryDecode(payload, out SessionRecord record))
         {
-            json.WriteString("action", record.Action.ToString().ToLowerInvariant());
+            json.WriteString("action"u8, record.Action.ToString().ToLowerInvariant());
             if (record.Action is not (SessionAction.Open or SessionAction.Evict))
-                json.WriteNumber("session", record.First);
+                json.WriteNumber("session"u8, record.First);
         }
         else if (CommandPayload.TryRead(kind, payload, out ReadOnlySpan<byte> bytes)
             && KvCommandView.TryRead(bytes, out KvCommandView command))
@@ -76,24 +74,24 @@ internal static class RecordJson
                 WriteSteps(json, CommandText.StepsOf(bytes));
             if (kind == RecordKind.SessionCommand && SessionEnvelope.TryDecode(payload, out var envelope, out _))
             {
-                json.WriteNumber("session", envelope.Session);
-                json.WriteNumber("sequence", envelope.Sequence);
+                json.WriteNumber("session"u8, envelope.Session);
+                json.WriteNumber("sequence"u8, envelope.Sequence);
             }
         }
         else if (ShardStepText.Read(kind, payload) is { } shards)
         {
-            json.WriteString("operation", "shards");
-            json.WriteString("step", ShardStepText.NameOf(shards.Step.Kind));
-            json.WriteString("text", shards.Text);
+            json.WriteString("operation"u8, "shards");
+            json.WriteString("step"u8, ShardStepText.NameOf(shards.Step.Kind));
+            json.WriteString("text"u8, shards.Text);
         }
         else if (TopicStepText.Read(kind, payload) is not null)
         {
-            json.WriteString("operation", "topics");
+            json.WriteString("operation"u8, "topics");
         }
         else if (KafkaGroupText.Read(kind, payload) is { } text)
         {
-            json.WriteString("operation", "kafka");
-            json.WriteString("text", text);
+            json.WriteString("operation"u8, "kafka");
+            json.WriteString("text"u8, text);
         }
         else if (payload.Length > 0)
         {
@@ -103,14 +101,14 @@ internal static class RecordJson
 
     private static void WriteCommand(Utf8JsonWriter json, in KvCommandView command)
     {
-        json.WriteString("operation", CommandText.NameOf(command.Operation));
+        json.WriteString("operation"u8, CommandText.NameOf(command.Operation));
         WriteBytes(json, "key", command.Key);
         if (command.HasValue)
             WriteBytes(json, "value", command.Value);
         if (command.Operation == KvCommand.Types.Operation.CompareAndSet && command.ExpectsValue)
             WriteBytes(json, "expected", command.Expected);
         if (command.Operation == KvCommand.Types.Operation.Increment)
-            json.WriteNumber("delta", command.Delta);
+            json.WriteNumber("delta"u8, command.Delta);
     }
 
     private static void WriteSteps(Utf8JsonWriter json, IReadOnlyList<KvCommand> steps)
@@ -164,8 +162,8 @@ internal static class RecordJson
     /// <summary>Writes a field as text, or in base 64 under a name that says so.</summary>
     public static void WriteBytes(Utf8JsonWriter json, string name, ReadOnlySpan<byte> bytes)
     {
-        if (ToolText.TryText(bytes, out string text))
-            json.WriteString(name, text);
+        if (ToolText.IsText(bytes))
+            json.WriteString(name, bytes);
         else
             json.WriteBase64String(name + "_base64", bytes);
     }

@@ -1,6 +1,5 @@
-using System.Text;
-using System.Text.Json;
 using Chorus.Common.Feed;
+using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
@@ -9,10 +8,8 @@ namespace Chorus.Logger.Tools;
 /// <summary>Prints records, one per line. Disposing writes out the rest, so what precedes a damage is shown.</summary>
 internal sealed class RecordPrinter : IDisposable
 {
-    private const int BufferBytes = 64 << 10;
-
-    private readonly BufferedStream _output;
-    private readonly Utf8JsonWriter _json;
+    private readonly LineBuffer _lines = new();
+    private readonly Stream _output;
     private readonly RecordTable? _table;
     private readonly LogIndex? _commit;
 
@@ -21,28 +18,26 @@ internal sealed class RecordPrinter : IDisposable
     /// <param name="commit">Last index known to be committed; null: it is not known.</param>
     public RecordPrinter(Stream output, RecordTable? table, LogIndex? commit)
     {
-        (_output, _table, _commit) = (new BufferedStream(output, BufferBytes), table, commit);
-        _json = new Utf8JsonWriter(_output, RecordJson.Options);
+        (_output, _table, _commit) = (output, table, commit);
         if (table is not null)
-            _output.Write(Encoding.UTF8.GetBytes(table.Head + "\n"));
+            _lines.Add(table.Head + "\n");
     }
 
     public void Print(in RecordHeader header, ReadOnlySpan<byte> payload, LoggedOutcome outcome)
     {
         if (_table is not null)
         {
-            _output.Write(Encoding.UTF8.GetBytes(_table.Row(header, payload, outcome) + "\n"));
-            return;
+            _lines.Add(_table.Row(header, payload, outcome));
+            _lines.EndLine();
         }
-        RecordJson.Write(_json, header, payload, _commit, outcome);
-        _json.Flush();
-        _json.Reset();
-        _output.WriteByte((byte)'\n');
+        else
+        {
+            RecordJson.WriteFields(_lines.BeginObject(), header, payload, _commit, outcome);
+            _lines.EndObject();
+        }
+        if (_lines.IsFull)
+            _lines.MoveTo(_output);
     }
 
-    public void Dispose()
-    {
-        _json.Dispose();
-        _output.Dispose();
-    }
+    public void Dispose() => _lines.MoveTo(_output);
 }

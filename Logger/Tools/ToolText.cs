@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
-using System.Text.Unicode;
+using Chorus.Common.Client;
+using Chorus.Common.Hosting;
 using Chorus.Raft;
 
 namespace Chorus.Logger.Tools;
@@ -10,6 +11,8 @@ internal static class ToolText
 {
     // The last microsecond of the year 9999, behind which .NET has no dates.
     private const long TimeMax = 253_402_300_799_999_999;
+
+    private static readonly PlainText Plain = new("\n\r\t");
 
     /// <summary>12,345.</summary>
     public static string Number(ulong number) => number.ToString("N0", CultureInfo.InvariantCulture);
@@ -33,18 +36,11 @@ internal static class ToolText
 
     /// <summary>2026-01-31T12:00:00.123456Z; the number itself where it is no date.</summary>
     /// <param name="micros">Microseconds since 1970.</param>
-    public static string Time(long micros) => micros is >= 0 and <= TimeMax
-        ? DateTime.UnixEpoch.AddTicks(micros * TimeSpan.TicksPerMicrosecond)
-            .ToString("yyyy-MM-ddTHH:mm:ss.ffffffZ", CultureInfo.InvariantCulture)
-        : micros.ToString(CultureInfo.InvariantCulture);
+    public static string Time(long micros) =>
+        micros is >= 0 and <= TimeMax ? Moment.TextOf(micros) : micros.ToString(CultureInfo.InvariantCulture);
 
-    /// <summary>The text of bytes, if they are text: UTF-8 without control characters.</summary>
-    public static bool TryText(ReadOnlySpan<byte> bytes, out string text)
-    {
-        bool isUtf8 = Utf8.IsValid(bytes);
-        text = isUtf8 ? Encoding.UTF8.GetString(bytes) : "";
-        return isUtf8 && !text.Any(c => char.IsControl(c) && c is not ('\n' or '\r' or '\t'));
-    }
+    /// <summary>Whether bytes are UTF-8 without other control characters than line breaks and tabs.</summary>
+    public static bool IsText(ReadOnlySpan<byte> bytes) => Plain.Matches(bytes);
 
     /// <summary>Bytes in one line: their text, shortened, or what they are in hexadecimal.</summary>
     public static string OneLine(ReadOnlySpan<byte> bytes, int lengthMax)
@@ -56,8 +52,8 @@ internal static class ToolText
             cut--;
         if (head.Length < bytes.Length && cut > 0 && head[cut - 1] >= 0xC0)
             cut--;
-        string line = TryText(head[..cut], out string text)
-            ? text.ReplaceLineEndings(" ").Replace('\t', ' ')
+        string line = IsText(head[..cut])
+            ? Encoding.UTF8.GetString(head[..cut]).ReplaceLineEndings(" ").Replace('\t', ' ')
             : "0x" + Convert.ToHexStringLower(bytes[..Math.Min(bytes.Length, lengthMax)]);
         return line.Length <= lengthMax && cut == bytes.Length ? line : Cut(line, lengthMax - 1) + "…";
     }

@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.CommandLine;
 using Chorus.Client.CommandLine;
 using Chorus.Client.Topics;
@@ -17,7 +16,7 @@ namespace Chorus.Client.Commands;
 internal sealed class SalvageCommand(Terminal terminal, FolderArchive archive, bool namesTopics)
 {
     private readonly MessageLines _json = new(namesTopics, isHex: false) { AreSalvaged = true };
-    private readonly ArrayBufferWriter<byte> _lines = new();
+    private readonly LineBuffer _lines = new();
     private readonly OutputPipe? _pipe = terminal.OpenPipe();
     private readonly HashSet<ExtentKey> _damaged = [];
     private byte[] _buffer = [];
@@ -160,13 +159,9 @@ internal sealed class SalvageCommand(Terminal terminal, FolderArchive archive, b
             {
                 IsCompacted = isCompacted,
             });
-        _lines.ResetWrittenCount();
+        _lines.Clear();
         _json.Add(_lines, archive.NameOf(key.Files), messages.Where(message => (ulong)message.Offset >= from));
-        if (_pipe is not null)
-            return _pipe.TryWrite(_lines.WrittenSpan);
-        terminal.OutBytes.Write(_lines.WrittenSpan);
-        terminal.OutBytes.Flush();
-        return true;
+        return terminal.TryPrint(_lines, _pipe);
     }
 
     private readonly record struct BatchPlace(ExtentKey Key, int Position, int Bytes, ulong First, long TimeMicros);

@@ -1,5 +1,5 @@
 using System.Globalization;
-using System.Text.Json.Nodes;
+using System.Text.Json;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 
@@ -9,9 +9,6 @@ namespace Chorus.Client.Commands;
 internal static class EntryJson
 {
     private const string TimeForm = "yyyy-MM-ddTHH:mm:ss.fffZ";
-
-    /// <summary>Makes it, with the value.</summary>
-    public static JsonObject Of(KeyEntry entry, KeyText text) => Of(MessageOf(entry), text, withValue: true);
 
     /// <summary>An entry as a server sends it.</summary>
     public static KvEntry MessageOf(KeyEntry entry) => new()
@@ -23,21 +20,23 @@ internal static class EntryJson
         ExpiresMs = (ulong)(entry.Expires?.ToUnixTimeMilliseconds() ?? 0),
     };
 
-    /// <summary>Makes it.</summary>
-    public static JsonObject Of(KvEntry entry, KeyText text, bool withValue)
+    /// <summary>Writes the fields of its object.</summary>
+    public static void WriteFields(Utf8JsonWriter json, KvEntry entry, KeyText text, bool withValue = true)
     {
-        JsonObject json = [];
         text.Add(json, "key", entry.Key.Span);
         if (withValue)
             text.Add(json, "value", entry.Value.Span);
         if (entry.Version > 0)
-            json["version"] = entry.Version;
+            json.WriteNumber("version"u8, entry.Version);
         if (entry.Flags > 0)
-            json["flags"] = entry.Flags;
-        if (entry.ExpiresMs > 0)
-            json["expires"] = TextOf(DateTimeOffset.FromUnixTimeMilliseconds((long)entry.ExpiresMs));
-        return json;
+            json.WriteNumber("flags"u8, entry.Flags);
+        if (ExpiryOf(entry) is { } expires)
+            json.WriteString("expires"u8, expires);
     }
+
+    /// <summary>The expiry of an entry as text; null if it has none.</summary>
+    public static string? ExpiryOf(KvEntry entry) =>
+        entry.ExpiresMs > 0 ? TextOf(DateTimeOffset.FromUnixTimeMilliseconds((long)entry.ExpiresMs)) : null;
 
     /// <summary>An expiry as text.</summary>
     public static string TextOf(DateTimeOffset time) =>

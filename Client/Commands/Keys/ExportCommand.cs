@@ -1,6 +1,4 @@
-using System.Buffers;
 using System.CommandLine;
-using System.Text;
 using Chorus.Client.CommandLine;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
@@ -19,8 +17,6 @@ internal sealed class ExportCommand(CommandContext context)
 
     private readonly FlagOption<Moment?> _at =
         PastFlags.When("at", $"the keys as they were then (default: now). {PastFlags.Forms}");
-
-    private readonly ArrayBufferWriter<byte> _row = new();
 
     public Command Create()
     {
@@ -60,36 +56,40 @@ internal sealed class ExportCommand(CommandContext context)
         using WholeFile? file = parsed.GetValue(_file) is { } path
             ? new WholeFile(context.Terminal.PathOfFile(path), isPrivate: true)
             : null;
-        TextWriter output = file?.Writer ?? context.Terminal.Out;
+        Stream output = file?.Bytes ?? context.Terminal.OutBytes;
         IAsyncEnumerable<KvEntry> entries =
             copy?.ScanAsync(prefixBytes) ?? (past ?? listing.ReadAll()).ToAsyncEnumerable();
-        bool isCsv = context.AnswerFor(parsed).IsCsv;
-        if (isCsv)
-            await output.WriteAsync("key,key_hex,value,value_hex,version,flags,expires\r\n").ConfigureAwait(false);
+        var lines = new LineBuffer();
+        CsvRows? csv = context.AnswerFor(parsed).IsCsv ? new CsvRows(lines) : null;
+        csv?.AddHead("key,key_hex,value,value_hex,version,flags,expires");
         await foreach (KvEntry entry in entries.ConfigureAwait(false))
         {
             stop.ThrowIfCancellationRequested();
-            string line = isCsv ? RowOf(entry) : Answer.Line(EntryJson.Of(entry, text, withValue: true)) + "\n";
-            await output.WriteAsync(line).ConfigureAwait(false);
+            if (csv is not null)
+                AddRow(csv, entry);
+            else
+            {
+                EntryJson.WriteFields(lines.BeginObject(), entry, text);
+                lines.EndObject();
+            }
+            if (lines.IsFull)
+                lines.MoveTo(output);
         }
-        await output.FlushAsync(stop).ConfigureAwait(false);
+        lines.MoveTo(output);
         file?.Complete();
         if (past is null && !context.AnswerFor(parsed).IsJson)
             NameMoment(copy?.Index ?? listing.Index, needsOneIndex);
         return ExitCodes.Ok;
     }
 
-    private string RowOf(KvEntry entry)
+    private static void AddRow(CsvRows csv, KvEntry entry)
     {
-        _row.ResetWrittenCount();
-        var csv = new CsvRows(_row);
         csv.AddBytes(entry.Key.Span);
         csv.AddBytes(entry.Value.Span);
         csv.Add(entry.Version > 0 ? entry.Version : null);
         csv.Add(entry.Flags);
         csv.Add(KeyEntry.From(entry).Expires is { } expires ? EntryJson.TextOf(expires) : null);
         csv.EndRow();
-        return Encoding.UTF8.GetString(_row.WrittenSpan);
     }
 
     private void NameMoment(ulong? index, bool isAskedFor)

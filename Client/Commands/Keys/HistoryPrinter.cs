@@ -1,47 +1,37 @@
-using System.Buffers;
-using System.Text.Encodings.Web;
 using System.Text.Json;
-using System.Text.Unicode;
 using Chorus.Common.Client;
 
 namespace Chorus.Client.Commands;
 
 /// <summary>Prints the changes of a range that has ended, for <c>watch -to</c>: one write for each page.</summary>
-internal sealed class HistoryPrinter(Terminal terminal, Answer answer, KeyText text)
+internal sealed class HistoryPrinter(Answer answer, KeyText text)
 {
     private const string CsvHead =
         "index,time,writer,operation,key,key_hex,value,value_hex,version,expires,transaction";
 
-    private static readonly JsonWriterOptions JsonOptions =
-        new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping, SkipValidation = true };
-
-    private readonly ArrayBufferWriter<byte> _lines = new();
     private (long Micros, string Text) _time = (-1, "");
 
     /// <summary>Prints changes until they end, or until a number of them and the rest of their transaction.</summary>
     public async Task PrintAsync(PastChanges changes, double count, CancellationToken stop)
     {
-        var csv = new CsvRows(_lines);
+        var csv = new CsvRows(answer.Lines);
         if (answer.IsCsv)
             csv.AddHead(CsvHead);
-        for (Flush(); changes.HasMore && count > 0; Flush())
+        answer.Flush();
+        while (changes.HasMore && count > 0)
         {
             int limit = (int)Math.Min(Math.Ceiling(count), PastReader.WholePages);
             List<PastChange> page = await changes.NextAsync(limit, false, stop).ConfigureAwait(false);
             count -= page.Count;
-            if (answer.IsJson)
-                AddJson(page);
-            else
-                page.ForEach(answer.IsCsv ? change => AddRow(csv, change) : PrintLine);
+            try
+            {
+                page.ForEach(answer.IsJson ? AddJson : answer.IsCsv ? change => AddRow(csv, change) : AddLine);
+            }
+            finally
+            {
+                answer.Flush();
+            }
         }
-    }
-
-    private void Flush()
-    {
-        terminal.Out.Flush();
-        terminal.OutBytes.Write(_lines.WrittenSpan);
-        terminal.OutBytes.Flush();
-        _lines.ResetWrittenCount();
     }
 
     // Neighbours often share their time.
@@ -52,12 +42,13 @@ internal sealed class HistoryPrinter(Terminal terminal, Answer answer, KeyText t
         return _time.Text;
     }
 
-    private void PrintLine(PastChange change)
+    private void AddLine(PastChange change)
     {
         string writer = KeyText.Printable(change.Writer ?? "-");
         string head = $"{change.Index} {TimeOf(change)} {writer} {change.Kind} "
             + answer.Field(text, change.Change.Key.Span);
-        answer.Print(change.HasValue ? $"{head} {answer.Field(text, change.Value.Span)}" : head);
+        answer.Lines.Add(change.HasValue ? $"{head} {answer.Field(text, change.Value.Span)}" : head);
+        answer.Lines.EndLine();
     }
 
     private void AddRow(CsvRows csv, PastChange change)
@@ -77,38 +68,23 @@ internal sealed class HistoryPrinter(Terminal terminal, Answer answer, KeyText t
         csv.EndRow();
     }
 
-    private void AddJson(List<PastChange> page)
+    private void AddJson(PastChange change)
     {
-        using var json = new Utf8JsonWriter(_lines, JsonOptions);
-        foreach (PastChange change in page)
+        Utf8JsonWriter json = answer.Lines.BeginObject();
+        json.WriteNumber("index"u8, change.Index);
+        json.WriteString("time"u8, TimeOf(change));
+        if (change.Writer is { } writer)
+            json.WriteString("writer"u8, writer);
+        json.WriteString("operation"u8, change.Kind);
+        text.Add(json, "key", change.Change.Key.Span);
+        if (change.Version is { } version)
         {
-            json.WriteStartObject();
-            json.WriteNumber("index"u8, change.Index);
-            json.WriteString("time"u8, TimeOf(change));
-            if (change.Writer is { } writer)
-                json.WriteString("writer"u8, writer);
-            json.WriteString("operation"u8, change.Kind);
-            AddBytes(json, "key", change.Change.Key.Span);
-            if (change.Version is { } version)
-            {
-                AddBytes(json, "value", change.Value.Span);
-                json.WriteNumber("version"u8, version.Value);
-            }
-            if (change.Expires is { } expires)
-                json.WriteString("expires"u8, EntryJson.TextOf(expires));
-            json.WriteString("transaction"u8, change.Transaction);
-            json.WriteEndObject();
-            json.Flush();
-            json.Reset();
-            _lines.Write("\n"u8);
+            text.Add(json, "value", change.Value.Span);
+            json.WriteNumber("version"u8, version.Value);
         }
-    }
-
-    private void AddBytes(Utf8JsonWriter json, string name, ReadOnlySpan<byte> bytes)
-    {
-        if (!text.IsHex && Utf8.IsValid(bytes))
-            json.WriteString(name, bytes);
-        else
-            json.WriteString(text.IsHex ? name : name + "_hex", Convert.ToHexStringLower(bytes));
+        if (change.Expires is { } expires)
+            json.WriteString("expires"u8, EntryJson.TextOf(expires));
+        json.WriteString("transaction"u8, change.Transaction);
+        answer.Lines.EndObject();
     }
 }

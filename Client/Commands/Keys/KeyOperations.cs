@@ -1,5 +1,5 @@
 using System.Globalization;
-using System.Text.Json.Nodes;
+using System.Text.Json;
 using Chorus.Client.Topics;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
@@ -35,14 +35,7 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
             return NotFound(keyBytes);
         if (!result.IsSuccess)
             return answer.Fail(result);
-        if (answer.IsJson)
-        {
-            JsonObject node = NodeOf(keyBytes);
-            text.Add(node, "value", result.Payload.Span);
-            answer.Tell("", () => node);
-        }
-        else
-            WriteValue(result.Payload.Span);
+        PrintValue(keyBytes, result.Payload.Span);
         return ExitCodes.Ok;
     }
 
@@ -57,12 +50,11 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
             return result.Code == Code.NotFound ? NotFound(keyBytes) : answer.Fail(result);
         KvEntry entry = KvEntry.Parser.ParseFrom(result.Payload.Span);
         entry.Key = ByteString.CopyFrom(keyBytes);
-        JsonObject node = EntryJson.Of(entry, text, withValue: true);
         var table = new TextTable("KEY", "VERSION", "FLAGS", "EXPIRES", "VALUE");
         table.Add(
-            answer.Field(text, keyBytes), node["version"]?.ToString() ?? "-", node["flags"]?.ToString() ?? "0",
-            node["expires"]?.ToString() ?? "never", answer.Field(text, entry.Value.Span));
-        answer.Tell(table.ToString(), () => node);
+            answer.Field(text, keyBytes), entry.Version > 0 ? $"{entry.Version}" : "-", $"{entry.Flags}",
+            EntryJson.ExpiryOf(entry) ?? "never", answer.Field(text, entry.Value.Span));
+        answer.TellFields(table.ToString(), json => EntryJson.WriteFields(json, entry, text));
         return ExitCodes.Ok;
     }
 
@@ -93,18 +85,19 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         IEnumerable<KvEntry> entries = At is null
             ? listing.ReadAll()
             : await cluster.ListAtAsync(text.Read(prefix, "prefix"), At).ConfigureAwait(false);
-        foreach (KvEntry entry in entries)
+        try
         {
-            cluster.Stop.ThrowIfCancellationRequested();
-            byte[] key = entry.Key.ToByteArray();
-            if (answer.IsJson)
-                terminal.Out.Write(Answer.Line(EntryJson.Of(entry, text, withValues)) + "\n");
-            else if (withValues)
-                answer.Print(LineOf(key, entry.Value.Span));
-            else
-                answer.Print(answer.Field(text, key));
+            foreach (KvEntry entry in entries)
+            {
+                cluster.Stop.ThrowIfCancellationRequested();
+                AddLine(entry, withValues);
+                answer.FlushIfFull();
+            }
         }
-        terminal.Out.Flush();
+        finally
+        {
+            answer.Flush();
+        }
         return ExitCodes.Ok;
     }
 
@@ -124,7 +117,9 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         if (!result.IsSuccess)
             return answer.Fail(result);
         bool existed = result.Code == Code.Ok;
-        return TellWritten(existed ? "OK" : "OK (there was no such key)", keyBytes, result, ("existed", existed));
+        return TellWritten(
+            existed ? "OK" : "OK (there was no such key)", keyBytes, result,
+            json => json.WriteBoolean("existed"u8, existed));
     }
 
     /// <summary>Sets a key if its value is the expected one; with null, if there is no such key.</summary>
@@ -162,7 +157,7 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         if (!result.IsSuccess)
             return answer.Fail(result);
         string sum = System.Text.Encoding.UTF8.GetString(result.Payload.Span);
-        return TellWritten(sum, keyBytes, result, ("value", sum));
+        return TellWritten(sum, keyBytes, result, json => json.WriteString("value"u8, sum));
     }
 
     /// <summary>Checks and writes several keys, publishes and commits; all or none.</summary>
@@ -192,16 +187,20 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
             terminal.Error.WriteLine(TopicOperations.CreatedNote(topic));
         foreach (string note in answer.IsJson ? [] : topics?.TimerNotes ?? [])
             terminal.Error.WriteLine(note);
-        answer.Tell(string.Join('\n', lines.Prepend("OK")), () =>
+        answer.TellFields(string.Join('\n', lines.Prepend("OK")), json =>
         {
-            var node = new JsonObject { ["index"] = result.Index };
+            json.WriteNumber("index"u8, result.Index);
             if (reads.Length > 0)
-                node["entries"] = new JsonArray([.. found.Select(one => one is null ? null : EntryJson.Of(one, text))]);
-            if (topics is not null)
-                node["published"] = topics.Published;
-            if (topics?.Timers is { Count: > 0 } timers)
-                node["timers"] = timers;
-            return node;
+                WriteEntries(json, found);
+            if (topics is null)
+                return;
+            json.WritePropertyName("published"u8);
+            topics.Published.WriteTo(json);
+            if (topics.Timers is { Count: > 0 } timers)
+            {
+                json.WritePropertyName("timers"u8);
+                timers.WriteTo(json);
+            }
         });
         return ExitCodes.Ok;
 
@@ -227,15 +226,50 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
     private string LineOf(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) =>
         $"{answer.Field(text, key)} {answer.Field(text, value)}";
 
-    private int TellWritten(string words, byte[] key, ClientResult result, (string Name, JsonNode Value)? extra = null)
+    private void AddLine(KvEntry entry, bool withValue)
     {
-        answer.Tell(words, () =>
+        LineBuffer lines = answer.Lines;
+        if (answer.IsJson)
         {
-            JsonObject node = NodeOf(key);
-            if (extra is { } field)
-                node[field.Name] = field.Value;
-            node["index"] = result.Index;
-            return node;
+            EntryJson.WriteFields(lines.BeginObject(), entry, text, withValue);
+            lines.EndObject();
+            return;
+        }
+        // A value that cannot be printed must not leave its key behind.
+        ReadOnlySpan<byte> value = withValue ? answer.FieldBytes(text, entry.Value.Span) : [];
+        lines.Add(answer.FieldBytes(text, entry.Key.Span));
+        if (withValue)
+        {
+            lines.Add(" "u8);
+            lines.Add(value);
+        }
+        lines.EndLine();
+    }
+
+    private void WriteEntries(Utf8JsonWriter json, KeyEntry?[] entries)
+    {
+        json.WriteStartArray("entries"u8);
+        foreach (KeyEntry? entry in entries)
+        {
+            if (entry is null)
+            {
+                json.WriteNullValue();
+                continue;
+            }
+            json.WriteStartObject();
+            EntryJson.WriteFields(json, EntryJson.MessageOf(entry), text);
+            json.WriteEndObject();
+        }
+        json.WriteEndArray();
+    }
+
+    private int TellWritten(string words, byte[] key, ClientResult result, Action<Utf8JsonWriter>? writeMore = null)
+    {
+        answer.TellFields(words, json =>
+        {
+            text.Add(json, "key", key);
+            writeMore?.Invoke(json);
+            json.WriteNumber("index"u8, result.Index);
         });
         return ExitCodes.Ok;
     }
@@ -248,18 +282,24 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         ExitCodes.Failed, "condition_failed", $"nothing was changed: '{text.Show(key)}' {what}",
         "Read the key, then try again"));
 
-    private JsonObject NodeOf(byte[] key)
+    private void PrintValue(byte[] key, ReadOnlySpan<byte> value)
     {
-        JsonObject node = [];
-        text.Add(node, "key", key);
-        return node;
-    }
-
-    private void WriteValue(ReadOnlySpan<byte> value)
-    {
-        terminal.Out.Flush();
-        terminal.OutBytes.Write(text.IsExact(value) ? System.Text.Encoding.UTF8.GetBytes(text.Show(value)) : value);
-        terminal.OutBytes.WriteByte((byte)'\n');
-        terminal.OutBytes.Flush();
+        LineBuffer lines = answer.Lines;
+        if (answer.IsJson)
+        {
+            Utf8JsonWriter json = lines.BeginObject();
+            text.Add(json, "key", key);
+            text.Add(json, "value", value);
+            lines.EndObject();
+        }
+        else
+        {
+            if (text.IsHex)
+                lines.Add(text.Show(value));
+            else
+                lines.Add(value);
+            lines.EndLine();
+        }
+        answer.EndAnswer();
     }
 }

@@ -1,4 +1,5 @@
-using System.Text.Json.Nodes;
+using System.Text.Json;
+using System.Text.Unicode;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 
@@ -61,15 +62,12 @@ internal sealed class KeyText(bool hex)
     /// <summary>Replaces the control characters of a text.</summary>
     public static string Printable(string text) => CommandErrors.Printable(text);
 
-    /// <summary>Whether <see cref="Show"/> loses nothing.</summary>
-    public bool IsExact(ReadOnlySpan<byte> bytes) => hex || System.Text.Unicode.Utf8.IsValid(bytes);
-
     /// <summary>Adds bytes to JSON: as text, or under a name that ends in <c>_hex</c> where they are none.</summary>
-    public void Add(JsonObject json, string name, ReadOnlySpan<byte> bytes)
+    public void Add(Utf8JsonWriter json, string name, ReadOnlySpan<byte> bytes)
     {
-        if (IsExact(bytes))
-            json[name] = Show(bytes);
+        if (!hex && Utf8.IsValid(bytes))
+            json.WriteString(name, bytes);
         else
-            json[name + "_hex"] = Convert.ToHexStringLower(bytes);
+            json.WriteString(hex ? name : name + "_hex", Convert.ToHexStringLower(bytes));
     }
 }

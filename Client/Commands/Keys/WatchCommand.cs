@@ -133,7 +133,7 @@ internal sealed class WatchCommand
             PastChanges changes = await cluster.Past.OpenAsync(
                 new PastKeys(request.Prefix, request.IsExact), parsed.GetValue(_from), to, isNewestFirst: false, stop)
                 .ConfigureAwait(false);
-            await new HistoryPrinter(_context.Terminal, answer, _context.KeyTextFor(parsed))
+            await new HistoryPrinter(answer, _context.KeyTextFor(parsed))
                 .PrintAsync(changes, request.Count, stop).ConfigureAwait(false);
             return ExitCodes.Ok;
         }

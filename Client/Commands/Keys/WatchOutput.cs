@@ -1,5 +1,5 @@
 using System.Globalization;
-using System.Text.Json.Nodes;
+using System.Text.Json;
 using Chorus.Common.Client;
 using Chorus.Common.Feed;
 using Chorus.Common.Hosting;
@@ -15,7 +15,7 @@ internal sealed class WatchOutput(Terminal terminal, Answer answer, KeyText text
 
     private ChangesUnavailableException? _outage;
 
-    /// <summary>The position up to which all changes have been printed.</summary>
+    /// <summary>The position up to which all changes have been printed, or wait for <see cref="Flush"/>.</summary>
     public FeedCursor Cursor { get; set; }
 
     /// <summary>Why changes cannot be delivered at present; null if they can.</summary>
@@ -39,25 +39,29 @@ internal sealed class WatchOutput(Terminal terminal, Answer answer, KeyText text
             Warn($"continue with -cursor {Cursor}");
     }
 
-    /// <summary>Prints the changes of one command. Only the last one has a cursor after the command.</summary>
+    /// <summary>Adds the changes of one command. Only the last one has a cursor after the command.</summary>
     /// <exception cref="ChorusException">A change does not fit on a line; none of them is printed.</exception>
     public void Tell(KeyChange[] command, FeedCursor after)
     {
-        string[] lines = LinesOf(command);
-        for (int i = 0; i < command.Length; i++)
+        if (answer.IsJson)
         {
-            (KeyChange change, bool hasMore) = (command[i], i < command.Length - 1);
-            answer.Tell(lines[i], () =>
-            {
-                JsonObject json = Node(change);
-                json["cursor"] = (hasMore ? change.Cursor : after).ToString();
-                if (hasMore)
-                    json["more"] = true;
-                return json;
-            });
+            for (int i = 0; i < command.Length; i++)
+                AddJson(command[i], i < command.Length - 1 ? null : after);
         }
+        else
+        {
+            foreach (string line in LinesOf(command))
+            {
+                answer.Lines.Add(line);
+                answer.Lines.EndLine();
+            }
+        }
+        answer.FlushIfFull();
         Cursor = after;
     }
+
+    /// <summary>Prints what was added. Call it before waiting for more changes.</summary>
+    public void Flush() => answer.Flush();
 
     private void Warn(string line)
     {
@@ -110,26 +114,29 @@ internal sealed class WatchOutput(Terminal terminal, Answer answer, KeyText text
             ? string.Create(CultureInfo.InvariantCulture, $"{shown}... ({bytes.Length} bytes)") : shown;
     }
 
-    private JsonObject Node(KeyChange change)
+    // Only the last change of a command gets a position after it.
+    private void AddJson(KeyChange change, FeedCursor? after)
     {
-        JsonObject json = new()
-        {
-            ["index"] = change.Index,
-            ["term"] = change.Term,
-            ["time"] = change.Time.ToString("yyyy-MM-ddTHH:mm:ss.ffffffZ", CultureInfo.InvariantCulture),
-            ["operation"] = NameOf(change),
-        };
+        Utf8JsonWriter json = answer.Lines.BeginObject();
+        long micros = (change.Time - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond;
+        json.WriteNumber("index"u8, change.Index);
+        json.WriteNumber("term"u8, change.Term);
+        json.WriteString("time"u8, Moment.TextOf(micros));
+        json.WriteString("operation"u8, NameOf(change));
         text.Add(json, "key", change.Key.Span);
         if (change.Operation == Operation.Increment)
-            json["delta"] = change.Delta;
+            json.WriteNumber("delta"u8, change.Delta);
         else if (!change.IsDelete && change.Edit != KvEdit.Touch)
             text.Add(json, "value", change.Value.Span);
         if (change.Writer is { } writer)
-            json["writer"] = writer;
+            json.WriteString("writer"u8, writer);
         if (change.Flags != 0)
-            json["flags"] = change.Flags;
+            json.WriteNumber("flags"u8, change.Flags);
         if (change.Expires is { } expires)
-            json["expires"] = expires.ToString("yyyy-MM-ddTHH:mm:ss.fffZ", CultureInfo.InvariantCulture);
-        return json;
+            json.WriteString("expires"u8, EntryJson.TextOf(expires));
+        json.WriteString("cursor"u8, (after ?? change.Cursor).ToString());
+        if (after is null)
+            json.WriteBoolean("more"u8, true);
+        answer.Lines.EndObject();
     }
 }

@@ -76,7 +76,7 @@ internal sealed class WatchRun(IShardNetwork network, WatchRequest request, Watc
         try
         {
             if (!needsLog)
-                await PrintAsync(_changes.FollowAsync(output.Cursor, layout, output.Note, end)).ConfigureAwait(false);
+                await PrintAsync(_changes.FollowAsync(output.Cursor, layout, EndResponse, end)).ConfigureAwait(false);
         }
         catch (HistoryGapException) when (MayReadLog)
         {
@@ -84,6 +84,12 @@ internal sealed class WatchRun(IShardNetwork network, WatchRequest request, Watc
         }
         if (needsLog)
             await FollowLogAsync(end).ConfigureAwait(false);
+    }
+
+    private void EndResponse(ChangesUnavailableException? outage)
+    {
+        output.Flush();
+        output.Note(outage);
     }
 
     private async Task CatchUpAsync(CancellationToken stop)
@@ -94,11 +100,18 @@ internal sealed class WatchRun(IShardNetwork network, WatchRequest request, Watc
 
     private async Task PrintAsync(IAsyncEnumerable<ChangeRecord> records)
     {
-        await foreach (ChangeRecord record in records.ConfigureAwait(false))
+        try
         {
-            Print(record);
-            if (!WantsMore)
-                return;
+            await foreach (ChangeRecord record in records.ConfigureAwait(false))
+            {
+                Print(record);
+                if (!WantsMore)
+                    return;
+            }
+        }
+        finally
+        {
+            output.Flush();
         }
     }
 
@@ -121,6 +134,7 @@ internal sealed class WatchRun(IShardNetwork network, WatchRequest request, Watc
                     if (change.HasMore)
                         continue;
                     Print(new ChangeRecord(change.Cursor, [.. command]));
+                    output.Flush();
                     command.Clear();
                     if (!WantsMore)
                         return;

@@ -33,6 +33,9 @@ internal sealed class WholeFile : IDisposable
 
     public StreamWriter Writer { get; }
 
+    /// <summary>The file without a buffer, in place of <see cref="Writer"/>.</summary>
+    public Stream Bytes => _file;
+
     /// <summary>Creates the temporary file for a path. An error names the path, which is what the user knows.</summary>
     public static FileStream Create(string path, string temporary, bool isPrivate = false)
     {

@@ -65,6 +65,11 @@ public sealed record Moment
         DateTimeOffset.UnixEpoch.AddTicks(micros * TimeSpan.TicksPerMicrosecond);
 
     /// <summary>The same as text, exactly, so that it can be asked for again.</summary>
-    internal static string TextOf(long micros) =>
-        TimeOf(micros).ToString("yyyy-MM-ddTHH:mm:ss.ffffffZ", CultureInfo.InvariantCulture);
+    internal static string TextOf(long micros)
+    {
+        // The round-trip format is several times as fast as a custom one. It only has a digit too many.
+        Span<char> text = stackalloc char[28];
+        TimeOf(micros).UtcDateTime.TryFormat(text, out _, "O", CultureInfo.InvariantCulture);
+        return string.Concat(text[..^2], "Z");
+    }
 }

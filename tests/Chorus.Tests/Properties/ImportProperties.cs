@@ -4,6 +4,7 @@ using System.Text.Json.Nodes;
 using Chorus.Client.Commands;
 using Chorus.Client.Import;
 using Chorus.Common.Client;
+using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using CsCheck;
 using Google.Protobuf;
@@ -77,10 +78,18 @@ public sealed class ImportProperties
             }
         });
 
-    private static JsonObject JsonOf(KvEntry entry) => EntryJson.Of(entry, new KeyText(hex: false), withValue: true);
+    private static JsonNode? JsonOf(KvEntry entry) => JsonNode.Parse(Lines([entry]));
 
-    private static string Lines(KvEntry[] entries) =>
-        string.Concat(entries.Select(entry => Answer.Line(JsonOf(entry)) + "\n"));
+    private static string Lines(KvEntry[] entries)
+    {
+        var lines = new LineBuffer();
+        foreach (KvEntry entry in entries)
+        {
+            EntryJson.WriteFields(lines.BeginObject(), entry, new KeyText(hex: false));
+            lines.EndObject();
+        }
+        return Encoding.UTF8.GetString(lines.Written);
+    }
 
     private static List<KeyEdit> Read(byte[] dump, int chunk) =>
         [.. new DumpReader(new Trickle(dump, chunk), DumpFormat.Auto, _ => { }).Read().Select(entry => entry.Edit)];
