@@ -19,7 +19,7 @@ namespace Chorus.Client.Commands;
 /// </summary>
 internal sealed class Repl(
     Terminal terminal, ClusterAccess cluster, Answer answer, KeyText text, IReadOnlyList<string> servers,
-    LineHistory history)
+    LineHistory history, CancellationToken stop)
 {
     private const string Help = """
         get KEY            print a value
@@ -50,9 +50,6 @@ internal sealed class Repl(
         cas-[KEY]-[OLD]-[NEW], incr-[KEY]-[DELTA]. They take no quotes.
         """;
 
-    // Lines that may be under way together, where nobody types them.
-    private const int LinesAtOnce = 1_000;
-
     private static readonly string[] Names =
     [
         "get", "set", "put", "delete", "del", "ls", "keys", "cas", "incr", "txn", "publish", "subscribe", "topic",
@@ -69,47 +66,68 @@ internal sealed class Repl(
 
     private readonly Completer _completer = new(cluster, text, CompletionPatience);
     private readonly KeyOperations _keys = new(terminal, cluster, answer, text);
-    private readonly HashSet<string> _keysUnderWay = [];
-    private readonly List<Task<int>> _linesUnderWay = [];
+    private readonly TopicOperations _topics = new(terminal, cluster, answer, text, stop);
+    private readonly PipedLines _pipe = new(terminal.In, stop);
+    private bool _isPublishing;
+    private int _worst = ExitCodes.Ok;
 
     // Takes the lines between txn and commit.
     private TransactionReader? _transaction;
     private string _openedBy = "";
 
-    public async Task<int> RunAsync(CancellationToken stop)
+    // The lines that are under way together, where nobody types them.
+    private LineWindow<StartedCommand> Window => field ??= new(FinishAsync, stop) { BeforeWait = answer.Flush };
+
+    private PipedPublishes Publishes => field ??= new(_topics);
+
+    public async Task<int> RunAsync()
     {
-        int worst = ExitCodes.Ok;
+        try
+        {
+            await RunLinesAsync().ConfigureAwait(false);
+        }
+        finally
+        {
+            answer.Flush();
+        }
+        if (_transaction is not null)
+        {
+            Note(answer.Fail(ChorusException.Usage(
+                $"the input ends inside a transaction: no line from '{KeyText.Printable(_openedBy)}' on was run",
+                "End it with commit or abort.")));
+        }
+        return _worst;
+    }
+
+    private async Task RunLinesAsync()
+    {
         while (!stop.IsCancellationRequested)
         {
-            string? line = await ReadLineAsync(stop).ConfigureAwait(false);
+            Task<string?> reading = terminal.IsInputTerminal ? ReadTypedLineAsync() : _pipe.ReadAsync();
+            await Window.FinishUntilAsync(reading).ConfigureAwait(false);
+            string? line = await reading.ConfigureAwait(false);
             if (IsEnd(line))
                 break;
             if (!TextCommand.IsShort(line.TrimStart()) && !line.TrimStart().StartsWith("txn", StringComparison.Ordinal))
                 TransactionCommand.NoteQuotes(terminal, line);
-            if (!terminal.IsInputTerminal && _transaction is null && TryBegin(line))
+            if (!terminal.IsInputTerminal && _transaction is null && await TryStartAsync(line).ConfigureAwait(false))
                 continue;
-            worst = Math.Max(worst, await FinishAsync().ConfigureAwait(false));
-            worst = Math.Max(worst, await RunLineAsync(line, stop).ConfigureAwait(false));
+            await Window.FinishAllAsync().ConfigureAwait(false);
+            answer.Flush();
+            Note(await GuardAsync(() => RunLineAsync(line)).ConfigureAwait(false));
         }
-        if (_transaction is not null)
-        {
-            worst = Math.Max(worst, answer.Fail(ChorusException.Usage(
-                $"the input ends inside a transaction: no line from '{KeyText.Printable(_openedBy)}' on was run",
-                "End it with commit or abort.")));
-        }
-        return Math.Max(worst, await FinishAsync().ConfigureAwait(false));
+        await Window.FinishAllAsync().ConfigureAwait(false);
     }
 
-    private async Task<string?> ReadLineAsync(CancellationToken stop)
+    private void Note(int exitCode) => _worst = Math.Max(_worst, exitCode);
+
+    private async Task<string?> ReadTypedLineAsync()
     {
         (string prompt, string[] names) = _transaction is null ? ("chorus> ", Names) : ("   txn> ", TransactionNames);
         if (terminal.Keyboard is not { } keyboard)
         {
-            if (terminal.IsInputTerminal)
-            {
-                terminal.Error.Write(prompt);
-                terminal.Error.Flush();
-            }
+            terminal.Error.Write(prompt);
+            terminal.Error.Flush();
             return await terminal.ReadLineAsync(stop).ConfigureAwait(false);
         }
         var editor = new LineEditor(
@@ -131,70 +149,93 @@ internal sealed class Repl(
 
     private static bool IsEnd([NotNullWhen(false)] string? line) => line is null || line.Trim() is "exit" or "quit";
 
-    // A line whose key no other line that is under way has: they need not wait for each other, only their answers are
-    // printed in order.
-    private bool TryBegin(string line)
+    // False if the line must run alone. Lines begin in their order, so that "set ready 1" does not pass a line that
+    // waits for its key. Keys and messages travel separately, and one often announces the other, so they take turns.
+    private async ValueTask<bool> TryStartAsync(string line)
     {
-        if (_linesUnderWay.Count == LinesAtOnce || TextCommand.IsShort(line.TrimStart())
-            || !WordReader.TryRead(line, out List<string> words, out _) || words.Count < 2 || words[1].Length == 0)
+        if (TextCommand.IsShort(line.TrimStart()) || !WordReader.TryRead(line, out List<string> words, out _))
             return false;
-        Task before = _linesUnderWay.Count > 0 ? _linesUnderWay[^1] : Task.CompletedTask;
-        Func<Task<int>>? run = words switch
-        {
-            ["get", string key] => () => _keys.GetAsync(key, before),
-            ["set" or "put", string key, string value] => () => _keys.SetAsync(key, value, before),
-            ["delete" or "del", string key] => () => _keys.DeleteAsync(key, before),
-            _ => null,
-        };
-        if (run is null || !_keysUnderWay.Add(text.IsHex ? words[1].ToLowerInvariant() : words[1]))
+        if (IsBlank(words))
+            return true;
+        if (words is not [string name, string subject, ..])
             return false;
-        _linesUnderWay.Add(GuardAsync(run, before));
+        bool isPublish = name is "publish" or "pub";
+        if (isPublish != _isPublishing)
+            await Window.FinishAllAsync().ConfigureAwait(false);
+        _isPublishing = isPublish;
+        string? key = isPublish ? null : text.IsHex ? subject.ToLowerInvariant() : subject;
+        await Window.MakeRoomAsync(key).ConfigureAwait(false);
+        if (TryStart(words) is not { } command)
+            return false;
+        Window.Add(command, command.Request, line.Length, key);
         return true;
     }
 
-    private async Task<int> GuardAsync(Func<Task<int>> run, Task before)
+    private StartedCommand? TryStart(List<string> words)
     {
         try
         {
-            return await run().ConfigureAwait(false);
+            return PublishOf(words) is { } step ? Publishes.TryStart(step) : TryStartOnKey(words);
+        }
+        catch (ChorusException)
+        {
+            // Nothing was sent. The line runs alone, and so reports its mistake after the earlier results.
+            return null;
+        }
+    }
+
+    private StartedCommand? TryStartOnKey(List<string> words) => words switch
+    {
+        ["get", string key] => _keys.StartGet(key),
+        ["set" or "put", string key, string value] => _keys.StartSet(key, value),
+        ["set" or "put", string key, string value, "-ttl", string seconds] =>
+            _keys.StartSet(text.ReadKey(key), text.Read(value, "value"), KeyText.ReadLifetime(seconds)),
+        ["delete" or "del", string key] => _keys.StartDelete(key),
+        ["incr", string key] => _keys.StartIncrement(key, "1"),
+        ["incr", string key, string delta] => _keys.StartIncrement(key, delta),
+        _ => null,
+    };
+
+    private TopicStep? PublishOf(List<string> words) =>
+        words is ["publish" or "pub", .. var rest] ? TopicWords.Step(["publish", .. rest], text) : null;
+
+    private static bool IsBlank(List<string> words) => words.Count == 0 || words[0].StartsWith('#');
+
+    private async ValueTask FinishAsync(StartedCommand command)
+    {
+        answer.HoldsAnswers = true;
+        Note(await GuardAsync(command.FinishAsync).ConfigureAwait(false));
+        answer.HoldsAnswers = false;
+    }
+
+    private async Task<int> GuardAsync(Func<Task<int>> run)
+    {
+        try
+        {
+            return await TopicErrors.GuardAsync(run()).ConfigureAwait(false);
         }
         catch (ChorusException wrong)
         {
-            await before.ConfigureAwait(false);
             return answer.Fail(wrong);
         }
     }
 
-    private async Task<int> FinishAsync()
+    private async Task<int> RunLineAsync(string line)
     {
-        int[] codes = await Task.WhenAll(_linesUnderWay).ConfigureAwait(false);
-        _linesUnderWay.Clear();
-        _keysUnderWay.Clear();
-        return codes.Append(ExitCodes.Ok).Max();
-    }
-
-    private async Task<int> RunLineAsync(string line, CancellationToken stop)
-    {
-        try
-        {
-            if (_transaction is not null)
-                return await ContinueAsync(_transaction, line.Trim()).ConfigureAwait(false);
-            if (TryOpenTransaction(line.Trim()))
-                return ExitCodes.Ok;
-            if (TextCommand.IsShort(line.TrimStart()))
-                return await RunShortAsync(line.TrimStart()).ConfigureAwait(false);
-            if (!WordReader.TryRead(line, out List<string> words, out string? error))
-                throw ChorusException.Usage(error);
-            if (words.Count == 0 || words[0].StartsWith('#'))
-                return ExitCodes.Ok;
-            var topics = new TopicOperations(terminal, cluster, answer, text, stop);
-            return await TopicErrors.GuardAsync(TryRunTopics(topics, words) ?? RunWordsAsync(words))
-                .ConfigureAwait(false);
-        }
-        catch (ChorusException wrong)
-        {
-            return answer.Fail(wrong);
-        }
+        if (_transaction is not null)
+            return await ContinueAsync(_transaction, line.Trim()).ConfigureAwait(false);
+        if (TryOpenTransaction(line.Trim()))
+            return ExitCodes.Ok;
+        if (TextCommand.IsShort(line.TrimStart()))
+            return await RunShortAsync(line.TrimStart()).ConfigureAwait(false);
+        if (!WordReader.TryRead(line, out List<string> words, out string? error))
+            throw ChorusException.Usage(error);
+        if (IsBlank(words))
+            return ExitCodes.Ok;
+        if (PublishOf(words) is { } step)
+            return await Publishes.PublishAloneAsync(step).ConfigureAwait(false);
+        return await (TryStartOnKey(words)?.FinishAsync() ?? TryRunTopics(_topics, words) ?? RunWordsAsync(words))
+            .ConfigureAwait(false);
     }
 
     // Whatever may be meant as a first line opens one: the writes behind it must not run without their conditions.
@@ -244,20 +285,18 @@ internal sealed class Repl(
         string value = ByteText.Decode(parsed.Value.Span);
         return parsed.Operation switch
         {
-            KvCommand.Types.Operation.Set => _keys.SetAsync(key, value),
-            KvCommand.Types.Operation.Delete => _keys.DeleteAsync(key),
+            KvCommand.Types.Operation.Set => _keys.StartSet(key, value).FinishAsync(),
+            KvCommand.Types.Operation.Delete => _keys.StartDelete(key).FinishAsync(),
             KvCommand.Types.Operation.CompareAndSet =>
                 _keys.CompareAndSetAsync(key, ByteText.Decode(parsed.Expected.Span), value),
             KvCommand.Types.Operation.Increment =>
-                _keys.IncrementAsync(key, parsed.Delta.ToString(CultureInfo.InvariantCulture)),
-            _ => _keys.GetAsync(key),
+                _keys.StartIncrement(key, parsed.Delta.ToString(CultureInfo.InvariantCulture)).FinishAsync(),
+            _ => _keys.StartGet(key).FinishAsync(),
         };
     }
 
     private static Task<int>? TryRunTopics(TopicOperations topics, List<string> words) => words switch
     {
-        ["publish" or "pub", .. var rest] when TopicWords.Step(["publish", .. rest], topics.Text) is { } step =>
-            topics.PublishAsync(step),
         ["timer", "list" or "ls", string name] => TimerCommands.ListAsync(topics, name, ""),
         ["timer", "list" or "ls", string name, string prefix] => TimerCommands.ListAsync(topics, name, prefix),
         ["timer", "cancel", string name, string timer] => TimerCommands.CancelAsync(topics, name, timer),
@@ -288,8 +327,6 @@ internal sealed class Repl(
     {
         switch (words)
         {
-            case ["get", string key]:
-                return _keys.GetAsync(key);
             case ["get", string key, "-details"]:
                 return _keys.DescribeAsync(key);
             case ["get", "-prefix", string prefix]:
@@ -300,20 +337,10 @@ internal sealed class Repl(
                 return _keys.ListAsync("", withValues: false);
             case ["ls", string prefix]:
                 return _keys.ListAsync(prefix, withValues: false);
-            case ["set" or "put", string key, string value]:
-                return _keys.SetAsync(key, value);
-            case ["set" or "put", string key, string value, "-ttl", string seconds]:
-                return _keys.SetAsync(text.ReadKey(key), text.Read(value, "value"), KeyText.ReadLifetime(seconds));
-            case ["delete" or "del", string key]:
-                return _keys.DeleteAsync(key);
             case ["cas", string key, _, string value, "-new"]:
                 return _keys.CompareAndSetAsync(key, null, value);
             case ["cas", string key, string expected, string value]:
                 return _keys.CompareAndSetAsync(key, expected, value);
-            case ["incr", string key]:
-                return _keys.IncrementAsync(key, "1");
-            case ["incr", string key, string delta]:
-                return _keys.IncrementAsync(key, delta);
             case ["txn", .. var lines]:
                 var transaction = new TransactionReader(text);
                 lines.ForEach(transaction.Add);
@@ -370,7 +397,7 @@ internal static class ReplCommand
         Answer answer = context.AnswerFor(parsed);
         IReadOnlyList<string> servers = context.ServersOfOneGroup(parsed);
         await using ClusterAccess cluster = context.Open(parsed, stop);
-        return await new Repl(terminal, cluster, answer, context.KeyTextFor(parsed), servers, history)
-            .RunAsync(stop).ConfigureAwait(false);
+        return await new Repl(terminal, cluster, answer, context.KeyTextFor(parsed), servers, history, stop)
+            .RunAsync().ConfigureAwait(false);
     }
 }

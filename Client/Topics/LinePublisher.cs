@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Chorus.Client.Commands;
 using Chorus.Client.Report;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
@@ -15,20 +16,24 @@ namespace Chorus.Client.Topics;
 internal sealed class LinePublisher(
     TopicOperations topics, TopicClient? topic, LineFormat format, PublishOptions options)
 {
-    // Memory of the unacknowledged lines; at this limit no more are read.
-    private const int WindowBytes = 16 << 20;
+    // The memory of an unacknowledged line beside its message.
     private const int BytesPerLine = 256;
 
     // The tag and the length of a message in its batch.
     private const int FramingBytes = 4;
 
-    private readonly Queue<(Task<PublishResult> Result, int Bytes, long Line)> _pending = new();
     private readonly Dictionary<string, (TopicClient Topic, int Partitions)> _opened = [];
-    private long _pendingBytes;
     private long _acknowledged;
     private long _duplicates;
     private long _lines;
     private long _blankLines;
+
+    // A batch takes many lines, so only their memory is limited.
+    private LineWindow<SentLine> Window => field ??= new(CountAsync, topics.Stop) { LinesMax = int.MaxValue };
+
+    /// <summary>The options of a producer that the user has named, or else of one for this run alone.</summary>
+    public static PublishOptions OptionsOf(string? producer) =>
+        new() { Producer = producer ?? $"lines-{Guid.NewGuid():N}"[..22], IsBrief = producer is null };
 
     public async Task<int> RunAsync()
     {
@@ -63,8 +68,7 @@ internal sealed class LinePublisher(
         {
             foreach (byte[] line in lines)
             {
-                while (_pendingBytes > WindowBytes || (_pending.Count > 0 && _pending.Peek().Result.IsCompleted))
-                    await AwaitOldestAsync().ConfigureAwait(false);
+                await Window.MakeRoomAsync().ConfigureAwait(false);
                 try
                 {
                     await PublishAsync(line, _lines + 1).ConfigureAwait(false);
@@ -73,21 +77,19 @@ internal sealed class LinePublisher(
                 catch (ChorusException)
                 {
                     // An earlier line may fail too.
-                    await AwaitAllAsync().ConfigureAwait(false);
+                    await Window.FinishAllAsync().ConfigureAwait(false);
                     throw;
                 }
             }
         }
-        await AwaitAllAsync().ConfigureAwait(false);
+        await Window.FinishAllAsync().ConfigureAwait(false);
     }
 
     // A failure is noticed at once, also while the input is idle.
     private async Task<List<byte[]>> ReadAsync(InputLines input)
     {
         Task<List<byte[]>> reading = Task.Run(input.Read, CancellationToken.None).WaitAsync(topics.Stop);
-        while (_pending.Count > 0 && !reading.IsCompleted
-            && await Task.WhenAny(_pending.Peek().Result, reading).ConfigureAwait(false) != reading)
-            await AwaitOldestAsync().ConfigureAwait(false);
+        await Window.FinishUntilAsync(reading).ConfigureAwait(false);
         return await reading.ConfigureAwait(false);
     }
 
@@ -116,8 +118,8 @@ internal sealed class LinePublisher(
         }
         int? partition = options.Partition ?? read.Partition ?? (read.Origin % target.Partitions);
         PublishOptions own = options with { Sequence = number, Partition = partition };
-        _pending.Enqueue((target.Topic.Publisher.PublishAsync(read.Message, own), bytes, number));
-        _pendingBytes += bytes + BytesPerLine;
+        Task<PublishResult> publish = target.Topic.Publisher.PublishAsync(read.Message, own);
+        Window.Add(new SentLine(number, publish), publish, bytes + BytesPerLine);
     }
 
     private static ChorusException TooLarge(long number, int bytesMax = TopicLimits.BatchBytesMax) =>
@@ -167,16 +169,9 @@ internal sealed class LinePublisher(
         return UserText.WithoutMark(line).ToArray();
     }
 
-    private async ValueTask AwaitAllAsync()
+    private async ValueTask CountAsync(SentLine line)
     {
-        while (_pending.Count > 0)
-            await AwaitOldestAsync().ConfigureAwait(false);
-    }
-
-    private async ValueTask AwaitOldestAsync()
-    {
-        PublishResult result = await _pending.Peek().Result.WaitAsync(topics.Stop).ConfigureAwait(false);
-        _pendingBytes -= _pending.Dequeue().Bytes + BytesPerLine;
+        PublishResult result = await line.Publish.ConfigureAwait(false);
         _acknowledged++;
         _duplicates += result.IsDuplicate ? 1 : 0;
     }
@@ -185,9 +180,9 @@ internal sealed class LinePublisher(
     {
         ChorusException cause =
             error is ChorusClientException known ? TopicErrors.Explain(known) : CommandErrors.Explain(error);
-        if (_acknowledged + _pending.Count == 0)
+        if (_acknowledged == 0 && Window.Oldest is null)
             return cause;
-        long first = _pending.Count > 0 ? _pending.Peek().Line : _lines + 1;
+        long first = Window.Oldest?.Number ?? _lines + 1;
         string again = "To continue without duplicates, publish all lines again with " + (options.IsBrief
             ? $"-producer {options.Producer} within ten minutes (only a name that you chose lasts seven days)"
             : "the same -producer");
@@ -195,4 +190,6 @@ internal sealed class LinePublisher(
             cause.ExitCode, cause.Code, $"{cause.Message}; line {first} is the first that may be missing",
             cause.Cure.Length > 0 ? $"{cause.Cure.TrimEnd('.')}. {again}" : again);
     }
+
+    private sealed record SentLine(long Number, Task<PublishResult> Publish);
 }

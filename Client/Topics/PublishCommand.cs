@@ -138,12 +138,7 @@ internal sealed class PublishCommand(CommandContext context)
         {
             if (timer.AreGiven)
                 throw ChorusException.Usage("a timer has one message", "Give its VALUE, or -file - for standard input");
-            var options = new PublishOptions
-            {
-                Partition = partition,
-                Producer = producer ?? $"lines-{Guid.NewGuid():N}"[..22],
-                IsBrief = producer is null,
-            };
+            PublishOptions options = LinePublisher.OptionsOf(producer) with { Partition = partition };
             var format = new LineFormat(message, topics.Text.IsHex, isJson, separator);
             return await new LinePublisher(topics, topic, format, options).RunAsync().ConfigureAwait(false);
         }

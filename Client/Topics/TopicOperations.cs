@@ -46,6 +46,12 @@ internal sealed record TopicOperations(
                 Array.ForEach(TimerCommands.NoteOnRuns(step, result), Warn);
             return ExitCodes.Ok;
         }
+        return TellPublished(step, result);
+    }
+
+    /// <summary>Prints the place of a message.</summary>
+    public int TellPublished(TopicStep step, TopicResult result)
+    {
         Answer.Tell(
             result.Skipped > 0
                 ? $"nothing was added: producer {KeyText.Printable(step.Producer)} has already published its message"

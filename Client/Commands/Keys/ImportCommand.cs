@@ -45,7 +45,7 @@ internal sealed class ImportCommand(CommandContext context)
             file ?? terminal.InBytes, parsed.GetValue(_format),
             note => terminal.Error.WriteLine($"note: {KeyText.Printable(note)}"));
         await using ClusterAccess? cluster = parsed.GetValue(_dryRun) ? null : context.Open(parsed, stop);
-        ImportBatch? batch = cluster is null ? null : new ImportBatch(cluster);
+        ImportWriter? writer = cluster is null ? null : new ImportWriter(cluster);
         (long keys, long large) = (0, 0);
         DumpException? wrong = null;
         try
@@ -54,26 +54,26 @@ internal sealed class ImportCommand(CommandContext context)
             {
                 stop.ThrowIfCancellationRequested();
                 keys++;
-                if (batch is not null)
-                    await batch.AddAsync(line, edit).ConfigureAwait(false);
+                if (writer is not null)
+                    await writer.AddAsync(line, edit).ConfigureAwait(false);
                 else if (ExcessOf(edit) is { } excess && ++large <= WarningsMax)
                     terminal.Error.WriteLine(
-                        KeyText.Printable($"warning: {ImportBatch.PlaceOf(line, edit.Key.Span)}: {excess}"));
+                        KeyText.Printable($"warning: {ImportWriter.PlaceOf(line, edit.Key.Span)}: {excess}"));
             }
         }
         catch (DumpException error)
         {
             wrong = error;
         }
-        if (batch is not null)
-            await batch.FlushAsync().ConfigureAwait(false);
+        if (writer is not null)
+            await writer.FinishAsync().ConfigureAwait(false);
         if (wrong is not null)
         {
             throw ChorusException.Failed(
-                "wrong_line", $"{wrong.Message}; {Plural.Of(batch?.Done ?? 0, "key")} set", wrong.Cure, wrong);
+                "wrong_line", $"{wrong.Message}; {Plural.Of(writer?.Done ?? 0, "key")} set", wrong.Cure, wrong);
         }
         context.AnswerFor(parsed).Tell(
-            $"{Plural.Of(keys, "key")} {(batch is null ? "read, none set" : "set")}"
+            $"{Plural.Of(keys, "key")} {(writer is null ? "read, none set" : "set")}"
                 + (large > 0 ? $"; {large} too large for a server with the default limits" : ""),
             () => large > 0 ? new() { ["keys"] = keys, ["too_large"] = large } : new JsonObject { ["keys"] = keys });
         return ExitCodes.Ok;

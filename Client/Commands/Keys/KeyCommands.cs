@@ -78,7 +78,8 @@ internal sealed class KeyCommands(CommandContext context)
         .Does((parsed, stop) => (parsed.GetValue(key), parsed.GetValue(prefix)) switch
         {
             ({ } one, _) => RunAsync(
-                parsed, stop, keys => parsed.GetValue(details) ? keys.DescribeAsync(one) : keys.GetAsync(one)),
+                parsed, stop,
+                keys => parsed.GetValue(details) ? keys.DescribeAsync(one) : keys.StartGet(one).FinishAsync()),
             (null, not null) when parsed.GetValue(details) => throw ChorusException.Usage(
                 "-details needs a single KEY", "For several keys write Client get -prefix TEXT -o json."),
             (null, { } some) => RunAsync(parsed, stop, keys => keys.ListAsync(some, withValues: true)),
@@ -128,7 +129,8 @@ internal sealed class KeyCommands(CommandContext context)
                 KeyText text = context.KeyTextFor(parsed);
                 byte[] key = text.ReadKey(parsed.GetRequiredValue(_key));
                 byte[] bytes = ValueOf(parsed.GetValue(value), parsed.GetValue(file), text);
-                return RunAsync(parsed, stop, keys => keys.SetAsync(key, bytes, parsed.GetValue(lifetime)));
+                return RunAsync(
+                    parsed, stop, keys => keys.StartSet(key, bytes, parsed.GetValue(lifetime)).FinishAsync());
             });
         command.Aliases.Add("put");
         return command;
@@ -158,7 +160,8 @@ internal sealed class KeyCommands(CommandContext context)
         }
             .WithFlags([.. context.ClusterFlags, context.Hex])
             .WithExamples(new CommandExample("Client delete greeting", "remove it"))
-            .Does((parsed, stop) => RunAsync(parsed, stop, keys => keys.DeleteAsync(parsed.GetRequiredValue(_key))));
+            .Does((parsed, stop) =>
+                RunAsync(parsed, stop, keys => keys.StartDelete(parsed.GetRequiredValue(_key)).FinishAsync()));
         command.Aliases.Add("del");
         return command;
     }
@@ -197,8 +200,9 @@ internal sealed class KeyCommands(CommandContext context)
                 new("Client incr visits", "add 1"),
                 new("Client incr stock 10", "add 10"),
                 new("Client incr stock -- -10", "subtract 10; after --, nothing is a flag"))
-            .Does((parsed, stop) => RunAsync(parsed, stop, keys => keys.IncrementAsync(
-                parsed.GetRequiredValue(_key), parsed.GetValue(delta) is { Length: > 0 } given ? given : "1")));
+            .Does((parsed, stop) => RunAsync(parsed, stop, keys => keys.StartIncrement(
+                parsed.GetRequiredValue(_key), parsed.GetValue(delta) is { Length: > 0 } given ? given : "1")
+                .FinishAsync()));
     }
 
     private async Task<int> RunAsync(ParseResult parsed, CancellationToken stop, Func<KeyOperations, Task<int>> run)

@@ -21,22 +21,14 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
     public Moment? At { get; init; }
 
     /// <summary>Prints the value as it is, and a newline. A key that does not exist is a failure.</summary>
-    /// <param name="key">The key.</param>
-    /// <param name="after">What is to be printed before; null: nothing.</param>
-    public async Task<int> GetAsync(string key, Task? after = null)
+    public StartedCommand StartGet(string key)
     {
         byte[] keyBytes = text.ReadKey(key);
-        ClientResult result = await (At is null
-            ? cluster.GetAsync(keyBytes)
-            : ReadPastAsync(keyBytes, entry => entry.Value)).ConfigureAwait(false);
-        if (after is not null)
-            await after.ConfigureAwait(false);
-        if (result.Code == Code.NotFound)
-            return NotFound(keyBytes);
-        if (!result.IsSuccess)
-            return answer.Fail(result);
-        PrintValue(keyBytes, result.Payload.Span);
-        return ExitCodes.Ok;
+        return StartedCommand.Of(
+            At is null ? cluster.GetAsync(keyBytes) : ReadPastAsync(keyBytes, entry => entry.Value),
+            result => result.Code == Code.NotFound ? NotFound(keyBytes)
+                : result.IsSuccess ? TellValue(keyBytes, result.Payload.Span)
+                : answer.Fail(result));
     }
 
     /// <summary>Prints a value with its version, flags and expiry.</summary>
@@ -59,22 +51,15 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
     }
 
     /// <summary>Sets a key.</summary>
-    /// <param name="key">The key.</param>
-    /// <param name="value">The value.</param>
-    /// <param name="after">What is to be printed before; null: nothing.</param>
-    public Task<int> SetAsync(string key, string value, Task? after = null) =>
-        SetAsync(text.ReadKey(key), text.Read(value, "value"), null, after);
+    public StartedCommand StartSet(string key, string value) =>
+        StartSet(text.ReadKey(key), text.Read(value, "value"), null);
 
     /// <summary>Sets a key to bytes that may expire.</summary>
-    public async Task<int> SetAsync(byte[] key, byte[] value, TimeSpan? lifetime, Task? after = null)
-    {
-        ClientResult result = await (lifetime is null
+    public StartedCommand StartSet(byte[] key, byte[] value, TimeSpan? lifetime) => StartedCommand.Of(
+        lifetime is null
             ? cluster.SetAsync(key, value)
-            : cluster.EditAsync(new KeyEdit(key) { Value = value, Lifetime = lifetime })).ConfigureAwait(false);
-        if (after is not null)
-            await after.ConfigureAwait(false);
-        return result.IsSuccess ? TellWritten("OK", key, result) : answer.Fail(result);
-    }
+            : cluster.EditAsync(new KeyEdit(key) { Value = value, Lifetime = lifetime }),
+        result => result.IsSuccess ? TellWritten("OK", key, result) : answer.Fail(result));
 
     /// <summary>Prints the keys that began with a text at one moment, in order; on request with values.</summary>
     public async Task<int> ListAsync(string prefix, bool withValues)
@@ -106,20 +91,18 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         ListAsync(pattern is [.. var prefix, '*'] ? prefix : pattern, withValues: false);
 
     /// <summary>Removes a key. Afterwards it does not exist, so that a key that did not exist is no failure.</summary>
-    /// <param name="key">The key.</param>
-    /// <param name="after">What is to be printed before; null: nothing.</param>
-    public async Task<int> DeleteAsync(string key, Task? after = null)
+    public StartedCommand StartDelete(string key)
     {
         byte[] keyBytes = text.ReadKey(key);
-        ClientResult result = await cluster.DeleteAsync(keyBytes).ConfigureAwait(false);
-        if (after is not null)
-            await after.ConfigureAwait(false);
-        if (!result.IsSuccess)
-            return answer.Fail(result);
-        bool existed = result.Code == Code.Ok;
-        return TellWritten(
-            existed ? "OK" : "OK (there was no such key)", keyBytes, result,
-            json => json.WriteBoolean("existed"u8, existed));
+        return StartedCommand.Of(cluster.DeleteAsync(keyBytes), result =>
+        {
+            if (!result.IsSuccess)
+                return answer.Fail(result);
+            bool existed = result.Code == Code.Ok;
+            return TellWritten(
+                existed ? "OK" : "OK (there was no such key)", keyBytes, result,
+                json => json.WriteBoolean("existed"u8, existed));
+        });
     }
 
     /// <summary>Sets a key if its value is the expected one; with null, if there is no such key.</summary>
@@ -143,21 +126,12 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
     }
 
     /// <summary>Adds to a number and prints the sum.</summary>
-    public async Task<int> IncrementAsync(string key, string delta)
+    public StartedCommand StartIncrement(string key, string delta)
     {
         if (!long.TryParse(delta, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out long number))
             throw ChorusException.Usage($"'{ByteText.Show(delta)}' is not a 64-bit integer");
         byte[] keyBytes = text.ReadKey(key);
-        ClientResult result = await cluster.IncrementAsync(keyBytes, number).ConfigureAwait(false);
-        if (result.Code == Code.ConditionFailed)
-        {
-            return FailedCondition(
-                keyBytes, $"does not hold a number, or the sum would overflow: '{text.Show(result.Payload.Span)}'");
-        }
-        if (!result.IsSuccess)
-            return answer.Fail(result);
-        string sum = System.Text.Encoding.UTF8.GetString(result.Payload.Span);
-        return TellWritten(sum, keyBytes, result, json => json.WriteString("value"u8, sum));
+        return StartedCommand.Of(cluster.IncrementAsync(keyBytes, number), result => TellSum(keyBytes, result));
     }
 
     /// <summary>Checks and writes several keys, publishes and commits; all or none.</summary>
@@ -263,6 +237,19 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         json.WriteEndArray();
     }
 
+    private int TellSum(byte[] key, ClientResult result)
+    {
+        if (result.Code == Code.ConditionFailed)
+        {
+            return FailedCondition(
+                key, $"does not hold a number, or the sum would overflow: '{text.Show(result.Payload.Span)}'");
+        }
+        if (!result.IsSuccess)
+            return answer.Fail(result);
+        string sum = System.Text.Encoding.UTF8.GetString(result.Payload.Span);
+        return TellWritten(sum, key, result, json => json.WriteString("value"u8, sum));
+    }
+
     private int TellWritten(string words, byte[] key, ClientResult result, Action<Utf8JsonWriter>? writeMore = null)
     {
         answer.TellFields(words, json =>
@@ -282,7 +269,7 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         ExitCodes.Failed, "condition_failed", $"nothing was changed: '{text.Show(key)}' {what}",
         "Read the key, then try again"));
 
-    private void PrintValue(byte[] key, ReadOnlySpan<byte> value)
+    private int TellValue(byte[] key, ReadOnlySpan<byte> value)
     {
         LineBuffer lines = answer.Lines;
         if (answer.IsJson)
@@ -301,5 +288,6 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
             lines.EndLine();
         }
         answer.EndAnswer();
+        return ExitCodes.Ok;
     }
 }

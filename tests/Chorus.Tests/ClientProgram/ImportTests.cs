@@ -81,7 +81,7 @@ public sealed class ImportTests : IDisposable
         };
         string dump = First + First.Replace("first", "b") + First.Replace("first", "c");
         Assert.Equal(1, program.RunWithInput(dump, "import"));
-        Assert.Contains("line 2, key 'b': refused with TooLarge; 2 keys", program.Error, StringComparison.Ordinal);
+        Assert.Contains("line 2, key 'b': refused with TooLarge; 1 key ", program.Error, StringComparison.Ordinal);
     }
 
     [Fact]
