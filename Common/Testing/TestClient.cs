@@ -91,7 +91,7 @@ internal sealed class TestClient : ICommandClient, IEndpoint, IHasClientContext,
         Begin(query, isWrite: false, cancellation);
 
     // There is no feed here, so each write wakes all who wait for a lock.
-    public IDisposable Watch(string name, Action<KeyChange?> changed)
+    public IDisposable Watch(string name, byte[] prefix, Action<KeyChange?> changed)
     {
         Action wake = () => changed(null);
         _world.Changed += wake;

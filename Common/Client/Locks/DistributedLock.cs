@@ -117,24 +117,17 @@ public sealed class DistributedLock
         [EnumeratorCancellation] CancellationToken cancellation = default)
     {
         byte[] query = KvClient.Encode(KvCommand.Types.Operation.Read, Key, default);
-        LockChanges? changes = null;
-        try
+        using var changes = new LockChanges(this);
+        for (ulong? shown = null; ;)
         {
-            for (ulong? shown = null; ;)
-            {
-                KeyEntry? entry = KeyEntry.Of(await RetryAsync(
-                    token => Requests.ReadAsync("lock_holder", query, token).AsTask(), cancellation)
-                    .ConfigureAwait(false));
-                if (shown != (entry?.Version ?? 0))
-                    yield return entry is null ? null : Encoding.UTF8.GetString(entry.Value.Span);
-                shown = entry?.Version ?? 0;
-                changes ??= new LockChanges(this);
-                await changes.WaitAsync(Key, onlyRemoval: false, cancellation).ConfigureAwait(false);
-            }
-        }
-        finally
-        {
-            changes?.Dispose();
+            KeyEntry? entry = KeyEntry.Of(await RetryAsync(
+                token => Requests.ReadAsync("lock_holder", query, token).AsTask(), cancellation)
+                .ConfigureAwait(false));
+            if (shown != (entry?.Version ?? 0))
+                yield return entry is null ? null : Encoding.UTF8.GetString(entry.Value.Span);
+            shown = entry?.Version ?? 0;
+            changes.Watch(Key);
+            await changes.WaitAsync(Key, onlyRemoval: false, cancellation).ConfigureAwait(false);
         }
     }
 

@@ -13,10 +13,14 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
     private const int TicketIdLength = 32;
     private const int SlowRenewalsMax = 10;
 
+    // The waiters in the first places watch all keys of the lock, so that no turn has to wait for a new watch. Each
+    // of the others watches only the ticket this many places before its own, whose removal brings it to the front.
+    private const int FrontPlaces = 4;
+
     // Stored as the flags of the lock's key, to recognize it if the response to its creation is lost.
     private readonly uint _mark = (uint)RandomNumberGenerator.GetInt32(1, int.MaxValue);
     private readonly byte[] _ticket = ValueCodec.Key($"{QueueOf(owner.Name)}{Guid.NewGuid():N}");
-    private LockChanges? _changes;
+    private readonly LockChanges _changes = new(owner);
     private ITimer? _renewal;
     private bool _mayHaveTicket;
     private bool _mayHaveKey;
@@ -32,33 +36,37 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
     }
 
     /// <summary>Takes the lock if it is free and nobody waits.</summary>
-    public async Task<HeldLock?> TryAsync(CancellationToken cancellation) =>
-        await ReadQueueAsync(cancellation).ConfigureAwait(false) is []
-            ? await TakeAsync(cancellation).ConfigureAwait(false)
-            : null;
+    public async Task<HeldLock?> TryAsync(CancellationToken cancellation)
+    {
+        var first = new KeyListing { Prefix = ValueCodec.Key(QueueOf(owner.Name)), Limit = 1, KeysOnly = true };
+        KeyPage queue = await Queries(cancellation).ListAsync(first).ConfigureAwait(false);
+        return queue.Entries.Count == 0 ? await TakeAsync(cancellation).ConfigureAwait(false) : null;
+    }
 
     /// <summary>Waits in the queue. After a failure it can be called again, and keeps its place.</summary>
     public async Task<HeldLock> WaitAsync(CancellationToken cancellation)
     {
         while (true)
         {
-            List<KvEntry> queue = await ReadQueueAsync(cancellation).ConfigureAwait(false);
+            List<KvEntry> queue = _mayHaveTicket ? await ReadQueueAsync(cancellation).ConfigureAwait(false) : [];
             int place = queue.FindIndex(ticket => ticket.Key.Span.SequenceEqual(_ticket));
-            int ahead = place < 0 ? queue.Count : place;
-            if (ahead == 0 && await TakeAsync(cancellation).ConfigureAwait(false) is { } held)
+            HeldLock? held = null;
+            if (place < 0)
+                held = await TryAsync(cancellation).ConfigureAwait(false);
+            else if (place < FrontPlaces)
+                held = await WaitAtFrontAsync(queue[..(place + 1)], cancellation).ConfigureAwait(false);
+            else
+                await WaitBehindAsync(queue[place - FrontPlaces], queue[place], cancellation).ConfigureAwait(false);
+            if (held is not null)
                 return held;
-            if (place < 0 && await EnqueueAsync(cancellation).ConfigureAwait(false))
-                continue;
-            // Each waiter watches only the one before it, so a release wakes one process.
-            await _changes!.WaitAsync(
-                ahead == 0 ? owner.Key : queue[ahead - 1].Key.Memory, onlyRemoval: true, cancellation)
-                .ConfigureAwait(false);
+            if (place < 0)
+                await EnqueueAsync(cancellation).ConfigureAwait(false);
         }
     }
 
     public async ValueTask DisposeAsync()
     {
-        _changes?.Dispose();
+        _changes.Dispose();
         _renewal?.Dispose();
         // A write and not a read, so that it comes after a creation that is still under way.
         var check = new KeyEdit(owner.Key, KvEdit.Check) { Presence = KvPresence.Absent };
@@ -73,22 +81,55 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
 
     private bool IsOwn(KeyEntry key) => key.Flags == _mark && key.Value.Span.SequenceEqual(owner.Holder);
 
+    private KeyQueries Queries(CancellationToken cancellation) => owner.Requests.Queries("lock_queue", cancellation);
+
     private ValueTask<List<KvEntry>> ReadQueueAsync(CancellationToken cancellation) =>
-        owner.Requests.Queries("lock_queue", cancellation)
-            .ScanAsync(ValueCodec.Key(QueueOf(owner.Name)), keysOnly: true)
+        Queries(cancellation).ScanAsync(ValueCodec.Key(QueueOf(owner.Name)), keysOnly: true)
             .OrderBy(ticket => ticket.Version).ToListAsync(cancellation);
 
-    private async Task<bool> EnqueueAsync(CancellationToken cancellation)
+    // A ticket that has expired and was written again has a new version, and its place is at the end of the queue.
+    private async Task<List<KvEntry>> KeepRemainingAsync(List<KvEntry> tickets, CancellationToken cancellation)
+    {
+        KeyReads reads = await Queries(cancellation).ReadManyAsync([.. tickets.Select(ticket => ticket.Key.Memory)])
+            .ConfigureAwait(false);
+        return [.. tickets.Where((ticket, i) => reads.Entries[i]?.Version == ticket.Version)];
+    }
+
+    // Returns when one of the two tickets is gone.
+    private async Task WaitBehindAsync(KvEntry earlier, KvEntry own, CancellationToken cancellation)
+    {
+        _changes.Watch(earlier.Key.ToByteArray());
+        do
+            await _changes.WaitAsync(earlier.Key.Memory, onlyRemoval: true, cancellation).ConfigureAwait(false);
+        while (await KeepRemainingAsync([earlier, own], cancellation).ConfigureAwait(false) is [_, _]);
+    }
+
+    // Takes the queue up to the own ticket, before which no new one can appear. Returns null if that ticket is gone.
+    private async Task<HeldLock?> WaitAtFrontAsync(List<KvEntry> front, CancellationToken cancellation)
+    {
+        KvEntry own = front[^1];
+        while (front.Contains(own))
+        {
+            if (front.Count == 1 && await TakeAsync(cancellation).ConfigureAwait(false) is { } held)
+                return held;
+            _changes.Watch(owner.Key);
+            // Each waiter waits only for the one before it, so a release wakes one process.
+            ReadOnlyMemory<byte> awaited = front.Count == 1 ? owner.Key : front[^2].Key.Memory;
+            await _changes.WaitAsync(awaited, onlyRemoval: true, cancellation).ConfigureAwait(false);
+            front = await KeepRemainingAsync(front, cancellation).ConfigureAwait(false);
+        }
+        return null;
+    }
+
+    private async Task EnqueueAsync(CancellationToken cancellation)
     {
         if (!_mayHaveTicket)
             owner.Logger.LockAwaited(owner.Name);
         _mayHaveTicket = true;
-        _changes ??= new LockChanges(owner);
         _renewal ??= owner.Leases.CreateTimer(
             _ => _ = RenewTicketAsync(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         ScheduleRenewal();
-        return (await owner.Requests.WriteAsync("lock_wait", Creation(_ticket), cancellation).ConfigureAwait(false))
-            .IsOk;
+        await owner.Requests.WriteAsync("lock_wait", Creation(_ticket), cancellation).ConfigureAwait(false);
     }
 
     private void ScheduleRenewal() => _renewal!.Change(owner.Lease / 4, Timeout.InfiniteTimeSpan);

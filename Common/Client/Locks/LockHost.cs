@@ -7,8 +7,9 @@ internal interface ILockHost
 {
     /// <summary>Reports changes of a lock's key and its queue, best effort, until the result is disposed.</summary>
     /// <param name="name">The name of the lock.</param>
+    /// <param name="prefix">The lock's key, or one ticket. Changes of other keys need not be reported.</param>
     /// <param name="changed">Must not block. Null says that any key may have changed.</param>
-    IDisposable? Watch(string name, Action<KeyChange?> changed);
+    IDisposable? Watch(string name, byte[] prefix, Action<KeyChange?> changed);
 }
 
 /// <summary>Shares a few watches among all that wait for locks through one client. Thread-safe.</summary>
@@ -29,7 +30,7 @@ internal sealed class LockHost(ChorusClient? client) : ILockHost
         _ => new LockHost(null),
     };
 
-    public IDisposable? Watch(string name, Action<KeyChange?> changed)
+    public IDisposable? Watch(string name, byte[] prefix, Action<KeyChange?> changed)
     {
         if (client?.ClusterId is not { } clusterId)
             return null;
@@ -37,15 +38,17 @@ internal sealed class LockHost(ChorusClient? client) : ILockHost
         lock (_gate)
         {
             _watches.RemoveAll(watch => watch.HasEnded);
-            LockWatch? nearest = _watches.Find(watch => key.AsSpan().StartsWith(watch.Prefix));
+            // The waiters for one lock share a watch, even if each needs another ticket.
+            LockWatch? nearest = _watches.Find(watch => key.AsSpan().StartsWith(watch.Prefix))
+                ?? _watches.Find(watch => watch.Prefix.AsSpan().StartsWith(key));
             if (nearest is null && _watches.Count == WatchesMax)
                 nearest = _watches.MaxBy(watch => key.AsSpan().CommonPrefixLength(watch.Prefix));
-            if (nearest is not null)
-                return nearest.Add(name, changed);
-            var added = new LockWatch(client, clusterId, key, _gate);
-            _watches.Add(added);
-            added.Start();
-            return added.Add(name, changed);
+            if (nearest is null)
+            {
+                nearest = new LockWatch(client, clusterId, _gate);
+                _watches.Add(nearest);
+            }
+            return nearest.Add(name, prefix, changed);
         }
     }
 }

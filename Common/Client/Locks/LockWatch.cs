@@ -9,68 +9,89 @@ namespace Chorus.Common.Client;
 /// A thread that watches a prefix at the client ports, and wakes the waiters for the locks under it. Its members are
 /// used under the gate of its <see cref="LockHost"/>.
 /// </summary>
-internal sealed class LockWatch(ChorusClient client, Guid clusterId, byte[] prefix, Lock gate)
+internal sealed class LockWatch(ChorusClient client, Guid clusterId, Lock gate)
 {
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(100);
 
-    // A watch outlives its last waiter, so that a lock which is often contended needs no new connection each time.
+    // A watch outlives its last waiter, and narrows only when none has come or gone for this long. So a lock that is
+    // often contended needs no new connection each time.
     private static readonly TimeSpan Linger = TimeSpan.FromSeconds(2);
 
-    private readonly Dictionary<string, List<Action<KeyChange?>>> _waiters = [];
-    private long _usedAt = Stopwatch.GetTimestamp();
+    private readonly Dictionary<string, List<Waiter>> _waiters = [];
 
-    /// <summary>What the names of its locks have in common. It only gets shorter.</summary>
-    public byte[] Prefix { get; private set; } = prefix;
+    // When a waiter last came or went; null once the prefix has been fitted to those that remain.
+    private long? _changedAt;
+    private bool _hasStarted;
+
+    /// <summary>It covers what all waiters need. The thread of a former prefix ends by itself.</summary>
+    public byte[] Prefix { get; private set; } = [];
 
     public bool HasEnded { get; private set; }
 
-    public void Start() => new Thread(Run) { IsBackground = true, Name = "chorus-lock" }.UnsafeStart();
-
-    /// <summary>Adds a waiter, and widens the prefix if its lock lies outside.</summary>
-    public IDisposable Add(string name, Action<KeyChange?> changed)
+    /// <summary>Adds a waiter, and widens the prefix if the waiter's own lies outside.</summary>
+    public IDisposable Add(string name, byte[] prefix, Action<KeyChange?> changed)
     {
-        int common = ValueCodec.Key(name).AsSpan().CommonPrefixLength(Prefix);
-        if (common < Prefix.Length)
-            Prefix = Prefix[..common];
-        if (!_waiters.TryGetValue(name, out List<Action<KeyChange?>>? waiters))
+        Use(_hasStarted ? CommonPrefix(Prefix, prefix) : prefix);
+        if (!_waiters.TryGetValue(name, out List<Waiter>? waiters))
             _waiters[name] = waiters = [];
-        waiters.Add(changed);
+        var waiter = new Waiter(this, name, prefix, changed);
+        waiters.Add(waiter);
+        _changedAt = Stopwatch.GetTimestamp();
         // The waiter has read before it was listed here.
         changed(null);
-        return new Waiter(this, name, changed);
+        return waiter;
     }
 
-    private void Remove(string name, Action<KeyChange?> changed)
+    private static byte[] CommonPrefix(byte[] one, byte[] other) => one[..one.AsSpan().CommonPrefixLength(other)];
+
+    private void Remove(string name, Waiter waiter)
     {
         lock (gate)
         {
-            _usedAt = Stopwatch.GetTimestamp();
-            if (_waiters.TryGetValue(name, out List<Action<KeyChange?>>? waiters)
-                && waiters.Remove(changed) && waiters.Count == 0)
+            _changedAt = Stopwatch.GetTimestamp();
+            if (_waiters.TryGetValue(name, out List<Waiter>? waiters) && waiters.Remove(waiter) && waiters.Count == 0)
                 _waiters.Remove(name);
         }
     }
 
-    private void Run()
+    // A new thread takes over at once, whereas the present one may be asleep.
+    private void Use(byte[] prefix)
+    {
+        if (_hasStarted && prefix.AsSpan().SequenceEqual(Prefix))
+            return;
+        (Prefix, _hasStarted) = (prefix, true);
+        new Thread(() => Run(prefix)) { IsBackground = true, Name = "chorus-lock" }.UnsafeStart();
+    }
+
+    private void FitToWaiters()
+    {
+        if (_changedAt is not { } changedAt || Stopwatch.GetElapsedTime(changedAt) <= Linger)
+            return;
+        _changedAt = null;
+        if (_waiters.Count == 0)
+            HasEnded = true;
+        else
+            Use(AllWaiters().Select(waiter => waiter.Prefix).Aggregate(CommonPrefix));
+    }
+
+    private IEnumerable<Waiter> AllWaiters() => _waiters.Values.SelectMany(waiters => waiters);
+
+    private void Run(byte[] watched)
     {
         try
         {
-            while (!HasEnded)
-                WatchUntilWidened();
+            WatchUntilReplaced(watched);
         }
         catch (Exception error) when (error is ChorusClientException or ZmqException or FormatException)
         {
             // The waiters still look at their intervals, and the next one starts a new watch.
             lock (gate)
-                HasEnded = true;
+                HasEnded |= Prefix == watched;
         }
     }
 
-    private void WatchUntilWidened()
+    private void WatchUntilReplaced(byte[] watched)
     {
-        byte[] watched;
-        lock (gate)
-            watched = Prefix;
         string[] servers = [.. client.KnownServers.OrderBy(server => server != client.Leader)];
         using KeyWatch watch = KeyWatch.AtClientPorts(clusterId, servers, watched, client.Options.Keys);
         for (int silent = watch.SilentFeeds.Count(); ;)
@@ -80,32 +101,37 @@ internal sealed class LockWatch(ChorusClient client, Guid clusterId, byte[] pref
             silent = watch.SilentFeeds.Count();
             lock (gate)
             {
-                HasEnded = _waiters.Count == 0 && Stopwatch.GetElapsedTime(_usedAt) > Linger;
-                if (HasEnded || Prefix != watched)
-                    return;
                 // What happened before a connection was made is not reported.
                 if (silent != silentBefore)
                     WakeAll();
                 else if (change is { Edit: not KvEdit.Touch })
                     Wake(change);
+                if (Prefix == watched)
+                    FitToWaiters();
+                if (HasEnded || Prefix != watched)
+                    return;
             }
         }
     }
 
     private void WakeAll()
     {
-        foreach (Action<KeyChange?> waiter in _waiters.Values.SelectMany(waiters => waiters))
-            waiter(null);
+        foreach (Waiter waiter in AllWaiters())
+            waiter.Changed(null);
     }
 
     private void Wake(KeyChange change)
     {
         string key = Encoding.UTF8.GetString(change.Key.Span);
-        _waiters.GetValueOrDefault(LockAttempt.LockOfTicket(key) ?? key)?.ForEach(waiter => waiter(change));
+        _waiters.GetValueOrDefault(LockAttempt.LockOfTicket(key) ?? key)?.ForEach(waiter => waiter.Changed(change));
     }
 
-    private sealed class Waiter(LockWatch watch, string name, Action<KeyChange?> changed) : IDisposable
+    private sealed class Waiter(LockWatch watch, string name, byte[] prefix, Action<KeyChange?> changed) : IDisposable
     {
-        public void Dispose() => watch.Remove(name, changed);
+        public byte[] Prefix => prefix;
+
+        public Action<KeyChange?> Changed => changed;
+
+        public void Dispose() => watch.Remove(name, this);
     }
 }

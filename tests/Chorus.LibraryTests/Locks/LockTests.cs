@@ -54,6 +54,40 @@ public sealed class LockTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Waiters_in_a_long_queue_do_not_list_it_again_and_one_that_loses_its_ticket_goes_to_the_end()
+    {
+        HeldLock held = await Job.AcquireAsync();
+        var counted = new CountsQueries(_cluster.Client);
+        DistributedLock job = new KeyValueStore(counted).Lock("job");
+        List<Task<HeldLock>> waiters = [];
+        List<string> tickets = [];
+        for (int i = 0; i < 8; i++)
+        {
+            waiters.Add(job.AcquireAsync());
+            await UntilWaitingAsync(i + 1);
+            tickets.Add(Assert.Single((await _store.ListKeysAsync("job/").ToListAsync()).Except(tickets)));
+        }
+
+        await AdvanceUntilAsync(() => Task.FromResult(counted.Looks > 5 * waiters.Count), "all have looked again");
+        // Each has asked whether the queue is empty, and then for its place.
+        Assert.InRange(counted.Listings, 0, 2 * waiters.Count);
+
+        foreach (int loser in (int[])[6, 1])
+        {
+            await _store.DeleteAsync(tickets[loser]);
+            await AdvanceUntilAsync(
+                async () => await _store.ListKeysAsync("job/").CountAsync() == waiters.Count, "it waits again");
+        }
+        foreach (int next in (int[])[0, 2, 3, 4, 5, 7, 6, 1])
+        {
+            await held.DisposeAsync();
+            await AdvanceUntilAsync(() => Task.FromResult(waiters[next].IsCompleted), $"waiter {next} has the lock");
+            held = await waiters[next];
+        }
+        await held.DisposeAsync();
+    }
+
+    [Fact]
     public async Task A_lock_is_renewed_over_a_fail_over_and_keeps_its_token()
     {
         await using HeldLock held = await _store.Lock("job", TimeSpan.FromSeconds(5)).AcquireAsync();
@@ -224,6 +258,14 @@ public sealed class LockTests : IAsyncLifetime
     private Task UntilWaitingAsync(int count) => Waiting.UntilAsync(
         async () => await _store.ListKeysAsync("job/").CountAsync() == count, $"{count} waiters");
 
+    private Task AdvanceUntilAsync(Func<Task<bool>> holds, string what) => Waiting.UntilAsync(
+        () =>
+        {
+            _cluster.Advance(TimeSpan.FromMilliseconds(250));
+            return holds();
+        },
+        what);
+
     // As without a thread of the pool, a waiter does not get to look at the queue again.
     private sealed class StallsAfterFirstWrite(ICommandClient client) : ICommandClient, IHasClientContext
     {
@@ -243,6 +285,30 @@ public sealed class LockTests : IAsyncLifetime
             _hasWritten
                 ? new(new TaskCompletionSource<ClientResult>().Task.WaitAsync(cancellation))
                 : client.ReadAsync(query, cancellation);
+    }
+
+    private sealed class CountsQueries(ICommandClient client) : ICommandClient, IHasClientContext
+    {
+        private int _listings;
+        private int _looks;
+
+        public ClientContext Context => ClientContext.Of(client);
+
+        public int Listings => Volatile.Read(ref _listings);
+
+        public int Looks => Volatile.Read(ref _looks);
+
+        public ValueTask<ClientResult> WriteAsync(
+            ReadOnlyMemory<byte> command, CancellationToken cancellation = default) =>
+            client.WriteAsync(command, cancellation);
+
+        public ValueTask<ClientResult> ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation = default)
+        {
+            if (KvCommandView.OperationOf(query.Span) == KvCommand.Types.Operation.List)
+                Interlocked.Increment(ref _listings);
+            Interlocked.Increment(ref _looks);
+            return client.ReadAsync(query, cancellation);
+        }
     }
 
     private sealed class LosesFirstResponse(ICommandClient client) : ICommandClient, IHasClientContext

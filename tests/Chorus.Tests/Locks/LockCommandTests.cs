@@ -178,6 +178,33 @@ public sealed class LockCommandTests : IDisposable
     }
 
     [Fact]
+    public async Task Waiters_with_clients_of_their_own_are_woken_in_order_from_far_back_in_the_queue()
+    {
+        ChorusClientOptions options = Waiting.PatientOptions(_servers.Home.ClientAddress);
+        KeyValueStore[] stores = [.. Enumerable.Range(0, 9).Select(_ => new KeyValueStore(options))];
+        try
+        {
+            List<Task<HeldLock>> turns = [];
+            foreach (KeyValueStore store in stores)
+            {
+                turns.Add(store.Lock("job", TimeSpan.FromHours(1)).AcquireAsync());
+                await Waiting.UntilAsync(
+                    async () => await store.ListKeysAsync("").CountAsync() == turns.Count, "it holds or waits");
+            }
+
+            foreach (Task<HeldLock> turn in turns)
+                await (await turn.WaitAsync(Waiting.Patience)).DisposeAsync();
+
+            Assert.Empty(await stores[0].ListKeysAsync("").ToListAsync());
+        }
+        finally
+        {
+            foreach (KeyValueStore store in stores)
+                await store.DisposeAsync();
+        }
+    }
+
+    [Fact]
     public async Task Waiters_for_many_locks_share_watches_and_each_is_woken_by_its_release()
     {
         await using var store = new KeyValueStore(Waiting.PatientOptions(_servers.Home.ClientAddress));
