@@ -16,21 +16,27 @@ internal static class KeyJson
     private const string BinarySuffix = "_base64";
     private const int SpareBytesMax = 16 << 10;
 
+    // The length of a time in the form "O", with seven decimals, and of its part up to the milliseconds.
+    private const int RoundTripTimeBytes = 28;
+    private const int MillisecondTimeBytes = 23;
+
     // The writer asks for 4 KiB at a time, which would be most of the garbage of a small message.
     [ThreadStatic]
-    private static ArrayBufferWriter<byte>? _spare;
+    private static (ArrayBufferWriter<byte>? Bytes, Utf8JsonWriter? Writer) _spare;
 
     /// <summary>Makes a document.</summary>
     public static byte[] Make(Action<Utf8JsonWriter> write)
     {
-        ArrayBufferWriter<byte> bytes = _spare ?? new();
-        _spare = null;
+        ArrayBufferWriter<byte> bytes = _spare.Bytes ?? new();
+        Utf8JsonWriter json = _spare.Writer ?? new(bytes, Json.Readable);
+        _spare = default;
         bytes.ResetWrittenCount();
-        using (var json = new Utf8JsonWriter(bytes, Json.Readable))
-            write(json);
+        json.Reset();
+        write(json);
+        json.Flush();
         bytes.Write("\n"u8);
         if (bytes.Capacity <= SpareBytesMax)
-            _spare = bytes;
+            _spare = (bytes, json);
         return Json.EscapeMarkup(bytes.WrittenSpan);
     }
 
@@ -102,7 +108,19 @@ internal static class KeyJson
 
     /// <summary>A time as text.</summary>
     public static string TimeOf(DateTimeOffset time) =>
-        time.UtcDateTime.ToString("yyyy-MM-ddTHH:mm:ss.fffZ", CultureInfo.InvariantCulture);
+        Encoding.ASCII.GetString(FormatTime(time, stackalloc byte[RoundTripTimeBytes]));
+
+    /// <summary>Writes <see cref="TimeOf"/> as a value.</summary>
+    public static void WriteTime(Utf8JsonWriter json, DateTimeOffset time) =>
+        json.WriteStringValue(FormatTime(time, stackalloc byte[RoundTripTimeBytes]));
+
+    // The form "O" is several times as fast as a custom one.
+    private static ReadOnlySpan<byte> FormatTime(DateTimeOffset time, Span<byte> buffer)
+    {
+        time.UtcDateTime.TryFormat(buffer, out _, "O", CultureInfo.InvariantCulture);
+        buffer[MillisecondTimeBytes] = (byte)'Z';
+        return buffer[..(MillisecondTimeBytes + 1)];
+    }
 
     private static void WriteBeginning(Utf8JsonWriter json, string name, ReadOnlySpan<byte> beginning, int wholeBytes)
     {

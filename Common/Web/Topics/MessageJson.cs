@@ -1,7 +1,6 @@
 using System.Text.Json;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
-using Google.Protobuf;
 
 namespace Chorus.Web;
 
@@ -9,6 +8,10 @@ namespace Chorus.Web;
 internal static class MessageJson
 {
     private const int ShortenedHeadersMax = 32;
+
+    private static readonly JsonEncodedText Partition = JsonEncodedText.Encode("partition");
+    private static readonly JsonEncodedText Offset = JsonEncodedText.Encode("offset");
+    private static readonly JsonEncodedText Time = JsonEncodedText.Encode("time");
 
     /// <summary>One line, with its line break. What a message does not have is left out.</summary>
     /// <param name="stored">The message.</param>
@@ -23,37 +26,85 @@ internal static class MessageJson
     /// <summary>The same within an object that the caller has begun.</summary>
     public static void WriteFields(Utf8JsonWriter json, StoredMessage stored, int? shorten = null)
     {
-        TopicMessage message = TopicMessage.Parser.ParseFrom(stored.Bytes.Span);
-        json.WriteNumber("partition", stored.Partition);
-        json.WriteNumber("offset", stored.Offset);
-        json.WriteString("time", KeyJson.TimeOf(DateTimeOffset.FromUnixTimeMilliseconds(stored.TimeMicros / 1_000)));
+        var message = new Fields(stored.Bytes.Span);
+        int bytesMax = shorten ?? int.MaxValue;
+        json.WriteNumber(Partition, stored.Partition);
+        json.WriteNumber(Offset, stored.Offset);
+        json.WritePropertyName(Time);
+        KeyJson.WriteTime(json, DateTimeOffset.FromUnixTimeMilliseconds(stored.TimeMicros / 1_000));
         if (message.TimeMs != 0)
             json.WriteNumber("producer_time_ms", message.TimeMs);
-        Write(json, "key", message.HasKey ? message.Key : null, shorten);
-        Write(json, "value", message.HasValue ? message.Value : null, shorten);
+        if (message.HasKey)
+            KeyJson.WriteShortened(json, "key", message.Key, bytesMax);
+        if (message.HasValue)
+            KeyJson.WriteShortened(json, "value", message.Value, bytesMax);
         if (stored is { IsCompacted: true, IsTombstone: true })
             json.WriteBoolean("tombstone", true);
         int headersMax = shorten is null ? int.MaxValue : ShortenedHeadersMax;
-        if (message.Headers.Count > headersMax)
-            json.WriteNumber("header_count", message.Headers.Count);
-        if (message.Headers.Count > 0)
-        {
-            // An array, because names may repeat.
-            json.WriteStartArray("headers");
-            foreach (TopicHeader header in message.Headers.Take(headersMax))
-            {
-                json.WriteStartObject();
-                Write(json, "name", header.Name, shorten);
-                Write(json, "value", header.HasValue ? header.Value : null, shorten);
-                json.WriteEndObject();
-            }
-            json.WriteEndArray();
-        }
+        if (message.HeaderCount > headersMax)
+            json.WriteNumber("header_count", message.HeaderCount);
+        if (message.HeaderCount > 0)
+            WriteHeaders(json, stored.Bytes.Span, headersMax, bytesMax);
     }
 
-    private static void Write(Utf8JsonWriter json, string name, ByteString? bytes, int? shorten)
+    // An array, because names may repeat.
+    private static void WriteHeaders(Utf8JsonWriter json, ReadOnlySpan<byte> message, int countMax, int bytesMax)
     {
-        if (bytes is not null)
-            KeyJson.WriteShortened(json, name, bytes.Span, shorten ?? int.MaxValue);
+        json.WriteStartArray("headers");
+        int count = 0;
+        for (var fields = new WireReader(message); count < countMax && fields.Read();)
+        {
+            if (fields is not { Field: TopicMessage.HeadersFieldNumber, IsDelimited: true })
+                continue;
+            var header = new Fields(fields.Bytes);
+            json.WriteStartObject();
+            KeyJson.WriteShortened(json, "name", header.Key, bytesMax);
+            if (header.HasValue)
+                KeyJson.WriteShortened(json, "value", header.Value, bytesMax);
+            json.WriteEndObject();
+            count++;
+        }
+        json.WriteEndArray();
+    }
+
+    /// <summary>
+    /// A <see cref="TopicMessage"/>, read in place. It reads a <see cref="TopicHeader"/> too, whose name and value have
+    /// the field numbers of the key and the value.
+    /// </summary>
+    private readonly ref struct Fields
+    {
+        public readonly ReadOnlySpan<byte> Key;
+        public readonly ReadOnlySpan<byte> Value;
+        public readonly bool HasKey;
+        public readonly bool HasValue;
+        public readonly int HeaderCount;
+        public readonly long TimeMs;
+
+        public Fields(ReadOnlySpan<byte> bytes)
+        {
+            var fields = new WireReader(bytes);
+            while (fields.Read())
+            {
+                switch (fields.Field, fields.WireType)
+                {
+                    case (TopicMessage.KeyFieldNumber, 2):
+                        Key = fields.Bytes;
+                        HasKey = true;
+                        break;
+                    case (TopicMessage.ValueFieldNumber, 2):
+                        Value = fields.Bytes;
+                        HasValue = true;
+                        break;
+                    case (TopicMessage.HeadersFieldNumber, 2):
+                        HeaderCount++;
+                        break;
+                    case (TopicMessage.TimeMsFieldNumber, 0):
+                        TimeMs = (long)fields.Number;
+                        break;
+                }
+            }
+            if (fields.IsMalformed)
+                throw new InvalidDataException("a stored message is malformed");
+        }
     }
 }

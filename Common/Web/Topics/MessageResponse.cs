@@ -561,7 +561,8 @@ internal sealed class MessageResponse(
             _writer.Write(PageSeparator);
         _hasWrittenMessage = true;
         await _writer.WriteAsync(json).ConfigureAwait(false);
-        _writer.Write(_isStream ? "\n" : "");
+        if (_isStream)
+            _writer.Write("\n");
     }
 
     // The pages of a Logger do not say whether their topic is compacted.
