@@ -59,8 +59,9 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
                 await WaitBehindAsync(queue[place - FrontPlaces], queue[place], cancellation).ConfigureAwait(false);
             if (held is not null)
                 return held;
-            if (place < 0)
-                await EnqueueAsync(cancellation).ConfigureAwait(false);
+            // If the ticket exists although the listing lacked it, the reads are stale, and need time.
+            if (place < 0 && !await EnqueueAsync(cancellation).ConfigureAwait(false))
+                await _changes.WaitAsync(owner.Key, onlyRemoval: true, cancellation).ConfigureAwait(false);
         }
     }
 
@@ -121,7 +122,7 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
         return null;
     }
 
-    private async Task EnqueueAsync(CancellationToken cancellation)
+    private async Task<bool> EnqueueAsync(CancellationToken cancellation)
     {
         if (!_mayHaveTicket)
             owner.Logger.LockAwaited(owner.Name);
@@ -129,7 +130,8 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
         _renewal ??= owner.Leases.CreateTimer(
             _ => _ = RenewTicketAsync(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         ScheduleRenewal();
-        await owner.Requests.WriteAsync("lock_wait", Creation(_ticket), cancellation).ConfigureAwait(false);
+        return (await owner.Requests.WriteAsync("lock_wait", Creation(_ticket), cancellation).ConfigureAwait(false))
+            .IsOk;
     }
 
     private void ScheduleRenewal() => _renewal!.Change(owner.Lease / 4, Timeout.InfiniteTimeSpan);
