@@ -160,8 +160,8 @@ internal sealed class SystemdTarget(LaunchContext context) : RemoteTarget(contex
     public async Task ReconfigureAsync(ClusterPlan plan, ServerProcess server)
     {
         // An earlier try may have been interrupted in the middle of its restart.
-        if (await CallAsync(plan, server, "probe").ConfigureAwait(false) is ["stopped" or "absent"]
-            && await CallAsync(plan, server, "is_enabled").ConfigureAwait(false) is not ["yes"])
+        if (await CallAsync(plan, server, "probe").ConfigureAwait(false) is [("stopped" or "absent") and var state]
+            && (state == "absent" || await CallAsync(plan, server, "is_enabled").ConfigureAwait(false) is not ["yes"]))
         {
             ServerProcess contact = plan.NodesOf(server.Group).OrderBy(node => IsTaken(plan.HostOf(node))).First();
             plan = await new ServiceFiles(Context, plan).WithPresentGuestsAsync(server).ConfigureAwait(false);

@@ -121,6 +121,8 @@ internal sealed class BacklogGuard(RaftNode node, TopicService topics, ObserverR
         string cure = isRunning
             ? $"Try again when {logger.Id} has copied them; Client status shows what holds it up"
             : $"Start {logger.Id}, and try again when it has caught up. {AdviceIfGone(holder)}";
+        if (MayFillGap(logger, holder))
+            cure += $". If {logger.Id} reports a loss that is final, run Client topic accept-loss for that topic";
         return new OperatorAnswer(
             Code.Refused, risk,
             $"{cure}. To give the messages up: Client members {(isReplaced ? "replace" : "remove")} {holder.Id} "
