@@ -68,7 +68,7 @@ internal sealed class Repl(
     private readonly KeyOperations _keys = new(terminal, cluster, answer, text);
     private readonly TopicOperations _topics = new(terminal, cluster, answer, text, stop);
     private readonly PipedLines _pipe = new(terminal.In, stop);
-    private bool _isPublishing;
+    private string? _lastTopic;
     private int _worst = ExitCodes.Ok;
 
     // Takes the lines between txn and commit.
@@ -150,7 +150,7 @@ internal sealed class Repl(
     private static bool IsEnd([NotNullWhen(false)] string? line) => line is null || line.Trim() is "exit" or "quit";
 
     // False if the line must run alone. Lines begin in their order, so that "set ready 1" does not pass a line that
-    // waits for its key. Keys and messages travel separately, and one often announces the other, so they take turns.
+    // waits for its key. Keys and each topic travel separately, and one often announces another, so they take turns.
     private async ValueTask<bool> TryStartAsync(string line)
     {
         if (TextCommand.IsShort(line.TrimStart()) || !WordReader.TryRead(line, out List<string> words, out _))
@@ -160,9 +160,10 @@ internal sealed class Repl(
         if (words is not [string name, string subject, ..])
             return false;
         bool isPublish = name is "publish" or "pub";
-        if (isPublish != _isPublishing)
+        string? topic = isPublish ? subject : null;
+        if (topic != _lastTopic)
             await Window.FinishAllAsync().ConfigureAwait(false);
-        _isPublishing = isPublish;
+        _lastTopic = topic;
         string? key = isPublish ? null : text.IsHex ? subject.ToLowerInvariant() : subject;
         await Window.MakeRoomAsync(key).ConfigureAwait(false);
         if (TryStart(words) is not { } command)
