@@ -19,7 +19,8 @@ namespace Chorus.Tests.Compatibility;
 public sealed class ReplayTests(ReleasedFolders folders) : IClassFixture<ReleasedFolders>
 {
     // The cheapest first.
-    private static readonly string[] Logs = ["0.11-log-versions", "0.11-log-large-transaction", "0.11-log-full-tables"];
+    private static readonly string[] Logs =
+        ["0.11-log-grown-compacted", "0.11-log-versions", "0.11-log-large-transaction", "0.11-log-full-tables"];
 
     private static readonly ReplayRules NewestStoredRules = new(CommandVersions.FifoQueues);
 

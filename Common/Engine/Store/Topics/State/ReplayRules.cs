@@ -111,4 +111,7 @@ internal readonly struct ReplayRules(byte version)
 
     /// <summary>A topic that gets more partitions records a boundary, and keeps what it knows of producers.</summary>
     public bool GrowthRecordsBoundary { get; init; } = version >= CommandVersions.SafeDefaults;
+
+    /// <summary>A compacted topic that has messages gets no more partitions.</summary>
+    public bool CompactionStopsGrowth { get; init; } = version >= CommandVersions.SafeDefaults;
 }

@@ -273,7 +273,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
 
     private TopicReply? CheckGrowth(Topic topic, int added) =>
         added <= 0 ? Fail(Failure.HasPartitions, TopicRules.HasPartitionsText(topic.Name, topic.Partitions.Length))
-        : state.Rules.GrowthRecordsBoundary && CheckCompactedGrowth(topic) is { } refusal ? refusal
+        : state.Rules.CompactionStopsGrowth && CheckCompactedGrowth(topic) is { } refusal ? refusal
         : state.PartitionCount + added > TopicLimits.AllPartitionsMax
             || state.PositionCount + (added * topic.Consumers.Count) > TopicLimits.PositionsMax
             ? Fail(Failure.Limit, $"a cluster can have {TopicLimits.AllPartitionsMax} partitions and "
