@@ -73,7 +73,7 @@ internal sealed class PastQuestion(
         {
             throw new PastException(
                 PastError.InvalidMoment, $"index {until} has not come yet; the log ends at {log.End}",
-                until.Index >= 1_000_000_000 ? "If that is a Unix time, write @ and its seconds" : "Name an earlier one");
+                until.Index >= 1_000_000_000 ? "For a Unix time, write @ and its seconds" : "Name an earlier one");
         }
         PastEnd end = until is null
             ? new PastEnd(log, log.End, 0)

@@ -45,6 +45,12 @@ internal sealed partial class TomlProblem(string file, string text)
         bool isKey = text.AsSpan(until).TrimStart(" \t") is ['=', ..];
         if (until > at && !isKey && IsValue(text.AsSpan(0, from)))
         {
+            if (Has("greater than the maximum"))
+            {
+                return new TomlException(
+                    file, PositionOf(from),
+                    $"'{text[from..until]}' is outside the range {long.MinValue} to {long.MaxValue}");
+            }
             return new TomlException(
                 file, PositionOf(from),
                 $"'{text[from..until]}' is not a value; a string needs quotation marks ({problem})");

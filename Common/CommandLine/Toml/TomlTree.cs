@@ -95,7 +95,7 @@ internal sealed partial class TomlTree(string file, string text)
         return value switch
         {
             StringValueSyntax one => new TomlValue(TomlKind.String, TextOf(one), at),
-            IntegerValueSyntax one => new TomlValue(TomlKind.Integer, NumberOf(one), at),
+            IntegerValueSyntax one => new TomlValue(TomlKind.Integer, one.Value, at),
             FloatValueSyntax one => new TomlValue(TomlKind.Float, one.Value, at),
             BooleanValueSyntax one => new TomlValue(TomlKind.Boolean, one.Value, at),
             DateTimeValueSyntax one => TimeOf(one, at),
@@ -114,31 +114,6 @@ internal sealed partial class TomlTree(string file, string text)
         return (isShort || value.Token.TokenKind == TokenKind.StringMulti) && NewEscape().IsMatch(raw)
             ? throw _problem.At(value, $"\\e and \\x are not escapes of TOML 1.0; {TomlProblem.BackslashCure}")
             : value.Value!;
-    }
-
-    // Tomlyn makes those beyond 63 bits negative, or cuts them off.
-    private long NumberOf(IntegerValueSyntax value)
-    {
-        int bits = value.Token!.TokenKind switch
-        {
-            TokenKind.IntegerHexa => 4,
-            TokenKind.IntegerOctal => 3,
-            TokenKind.IntegerBinary => 1,
-            _ => 0,
-        };
-        if (bits == 0)
-            return value.Value;
-        long number = 0;
-        foreach (char digit in value.Token.Text!.AsSpan(2))
-        {
-            if (digit == '_')
-                continue;
-            if (number > long.MaxValue >> bits)
-                throw _problem.At(value,
-                    $"'{value.Token.Text}' is outside the range {long.MinValue} to {long.MaxValue}");
-            number = (number << bits) | (uint)Convert.ToInt32(digit.ToString(), 16);
-        }
-        return number;
     }
 
     private TomlValue TimeOf(DateTimeValueSyntax value, TomlPosition at)

@@ -8,11 +8,27 @@ namespace Chorus.Tests.ClientProgram;
 public sealed class ClosedStreamTests(DoorServers servers)
 {
     [LinuxTheory]
-    [InlineData("set closed <&-", 1, "standard input is closed")]
-    [InlineData("txn <&- >&- 2>&-", 1, "")]
     [InlineData("watch closed >&-", 1, "standard output is closed")]
     [InlineData("top | true", 0, "")]
     public async Task A_command_ends(string command, int code, string error)
+    {
+        (int actualCode, string actualError) = await RunAsync(command);
+
+        Assert.Contains(error, actualError, StringComparison.Ordinal);
+        Assert.Equal(code, actualCode);
+    }
+
+    // Only the native program can name the cause, because .NET's runtime does not start without that stream.
+    [LinuxTheory]
+    [InlineData("set closed <&-")]
+    [InlineData("txn <&- >&- 2>&-")]
+    public async Task A_command_without_standard_input_fails_and_writes_nothing(string command)
+    {
+        Assert.NotEqual(0, (await RunAsync(command)).Code);
+        Assert.Contains("there is no key", (await RunAsync("get closed")).Error, StringComparison.Ordinal);
+    }
+
+    private async Task<(int Code, string Error)> RunAsync(string command)
     {
         string client = Path.Combine(AppContext.BaseDirectory, "Client.dll");
         string[] arguments = ["-o", "pipefail", "-c", $"dotnet \"$0\" {command}", client];
@@ -29,7 +45,6 @@ public sealed class ClosedStreamTests(DoorServers servers)
         {
             shell.Kill(entireProcessTree: true);
         }
-        Assert.Contains(error, await shell.StandardError.ReadToEndAsync(), StringComparison.Ordinal);
-        Assert.Equal(code, shell.ExitCode);
+        return (shell.ExitCode, await shell.StandardError.ReadToEndAsync());
     }
 }

@@ -270,7 +270,10 @@ public sealed class GroupConnectionTests : IDisposable
         await pending;
 
         Assert.Equal((Error.UnknownTopicOrPartition, -1), (partition.Error, OffsetOf("g")));
-        Assert.Equal((Error.UnknownMemberId, 0), (Commit(_connection, 7), OffsetOf("g")));
+        // The first commit may still hold the connection's turn on another thread.
+        KafkaPartition next = PartitionAt(7);
+        await _connection.CommitAsync("g", _world.Caller("a"), [next]);
+        Assert.Equal((Error.UnknownMemberId, 0), (next.Error, OffsetOf("g")));
     }
 
     // In a sharded store, the ports of 0.11.0 have stored a member's topics as a protocol.

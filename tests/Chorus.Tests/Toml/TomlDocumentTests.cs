@@ -101,7 +101,7 @@ public sealed class TomlDocumentTests
     [InlineData("a = -0x1", "1:5: '-0x1' is not a value")]
     [InlineData("a = 0x", "1:5: '0x' is not a value")]
     [InlineData("a = 0x8000000000000000", "1:5: '0x8000000000000000' is outside the range -9223372036854775808 to 9")]
-    [InlineData("a = 0o1000000000000000000000", "1:5: '0o1000000000000000000000' is no")]
+    [InlineData("a = 0o1000000000000000000000", "1:5: '0o1000000000000000000000' is outside")]
     [InlineData("a = 9223372036854775808", "1:5: '9223372036854775808' is not a value")]
     [InlineData("a = 1.", "1:5: '1.' is not a value")]
     [InlineData("a = .5", "1:5: '.5' is not a value")]
