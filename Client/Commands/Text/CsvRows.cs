@@ -69,8 +69,13 @@ internal sealed partial class CsvRows(IBufferWriter<byte> output)
         _isInRow = false;
     }
 
-    private static string Defuse(string text) =>
-        NegativeNumber().IsMatch(text) ? text : FormulaStart().Replace(text, "$1'$2");
+    private static string Defuse(string text)
+    {
+        // Most cells are names, times and words, for which the expressions would cost more than all the rest.
+        bool isHarmless = text is [var first, ..] && char.IsAsciiLetterOrDigit(first)
+            && !text.AsSpan().ContainsAny(";\t\r\n");
+        return isHarmless || NegativeNumber().IsMatch(text) ? text : FormulaStart().Replace(text, "$1'$2");
+    }
 
     // A spreadsheet that expects another separator ignores the quotation marks, and begins a cell after that one.
     [GeneratedRegex("""(^|[;\t\r\n])([ "]*[-=+@\uFF1D\uFF0B\uFF0D\uFF20])""")]
