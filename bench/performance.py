@@ -121,6 +121,7 @@ COMMANDS = {
     "fanout": Command("bench/fanout", 1100, "--reps 1 --dur 2", [SUBSCRIBERS, RESUMING, BACKLOG], takes_old=False),
     "keys": Command("bench/topics keys", 160, "--reps 1 --messages 20000", [KEY_READS]),
     "past": Command("bench/past key", 200, "--reps 1 --changes 20000", [Excerpt("the Logger")], takes_old=False),
+    "order": Command("bench/topics order", 120, "--reps 1 --dur 1", [Excerpt("handlers")], takes_old=False),
     "recovery": Command("bench/recovery", 40, "--repeats 1 --commands 20000", [MEASURED]),
     "cost": Command("bench/observers --cost", 50, "--reps 1 --warm 1 --dur 1", [Excerpt("observers")], takes_old=False),
     "latency": Command("bench/observers --latency", 60, "--reps 1 --warm 1 --dur 1", [Excerpt("Logger")], takes_old=False),
