@@ -88,8 +88,8 @@ class Cluster:
 
     @property
     def has_silent_recorder(self):
-        """Whether it has another cluster's Logger as a member, and that is down. Client wait would wait for it."""
-        return self.recording is not None and self.recording.is_current and not self.is_recorded
+        """Whether it has another cluster's Logger as a member, which does not record. Client wait would wait for it."""
+        return self.recording is not None and self.recording.is_member and not self.is_recorded
 
     @property
     def is_reachable(self):
