@@ -18,12 +18,19 @@ internal sealed class ReadingPorts(string topic, HttpClient http, string kafka, 
     {
         using HttpResponseMessage response = Get($"topic/{otherTopic ?? topic}/messages?{query}");
         JsonNode json = JsonNode.Parse(response.Content.ReadAsStream())!;
-        // On a busy machine, a search runs out of time before a gap, and leaves that to the next page.
-        if (followsEarlier && json["earlier"] is { } earlier)
-            return Page($"{query}&before={earlier}", otherTopic);
-        return response.IsSuccessStatusCode
-            ? Words(json.Keys(), (bool)json["more"]! ? "more" : null, DoubtOf(json))
-            : ProblemOf(json);
+        if (!response.IsSuccessStatusCode)
+            return ProblemOf(json);
+        string keys = json.Keys();
+        // On a busy machine, a search runs out of time, and leaves older messages or a gap to the next pages.
+        for (JsonNode page = json; followsEarlier && page["earlier"] is { } earlier;)
+        {
+            using HttpResponseMessage older = Get($"topic/{otherTopic ?? topic}/messages?{query}&before={earlier}");
+            page = JsonNode.Parse(older.Content.ReadAsStream())!;
+            if (!older.IsSuccessStatusCode)
+                return ProblemOf(page);
+            keys = Words(page.Keys(), keys);
+        }
+        return Words(keys, (bool)json["more"]! ? "more" : null, DoubtOf(json));
     }
 
     /// <summary>The page before the one that a query gives.</summary>
