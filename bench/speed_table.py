@@ -1,4 +1,4 @@
-"""The README's table of speed, made from the tables of docs/performance.md."""
+"""The README's figures of speed, made from the tables of docs/performance.md."""
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -27,6 +27,7 @@ class Comparison(NamedTuple):
     dividend: str
     divisor: str = "1"
     is_encrypted: bool = False
+    is_headline: bool = False
 
 
 def median(cell: str) -> float:
@@ -38,7 +39,8 @@ def encrypted_writes(table: Table) -> Iterator[Comparison]:
     for callers, load in WRITES.items():
         durable = [figure(table, callers, column) for column in ("etcd", FLUSHING_JETSTREAM)]
         best = MISSING if MISSING in durable else max(durable, key=median)
-        yield Comparison(load, "the better of etcd and NATS that flushes", figure(table, callers, CHORUS), best, is_encrypted=True)
+        yield Comparison(load, "the better of etcd and NATS that flushes", figure(table, callers, CHORUS), best,
+                         is_encrypted=True, is_headline=True)
     unflushed = figure(table, "1", UNFLUSHED_JETSTREAM)
     yield Comparison(WRITES["1"], UNFLUSHED_NATS, figure(table, "1", CHORUS), unflushed, is_encrypted=True)
 
@@ -46,10 +48,10 @@ def encrypted_writes(table: Table) -> Iterator[Comparison]:
 def streams(table: Table) -> Iterator[Comparison]:
     for load, peer, row, column in (
         ("publishing one long stream", "Kafka that flushes, as Chorus does", performance.PUBLISH, performance.FLUSHING_KAFKA),
-        ("replaying it from memory", "Kafka's default", performance.REPLAY, performance.DEFAULT_KAFKA),
-        ("replaying it from the disk", "Kafka's default", performance.COLD_REPLAY, performance.DEFAULT_KAFKA),
+        ("replaying a stream from memory", "Kafka's default", performance.REPLAY, performance.DEFAULT_KAFKA),
+        ("replaying a stream from the disk", "Kafka's default", performance.COLD_REPLAY, performance.DEFAULT_KAFKA),
     ):
-        yield Comparison(load, peer, figure(table, row, CHORUS), figure(table, row, column))
+        yield Comparison(load, peer, figure(table, row, CHORUS), figure(table, row, column), is_headline=row == performance.PUBLISH)
 
 
 def jobs(table: Table) -> Iterator[Comparison]:
@@ -75,8 +77,8 @@ def verdict(ratio: float) -> str:
     return "faster" if ratio > 1 else "slower"
 
 
-def speed_table(tables: dict[str, list[Table]]) -> Table:
-    """What was not measured is left out."""
+def measured(tables: dict[str, list[Table]]) -> Iterator[tuple[Comparison, str, float]]:
+    """Each comparison, its load as a link, and its ratio. What was not measured is left out."""
     sources = (
         ("encrypted", "encryption", encrypted_writes),
         ("queue", "work-queues", jobs),
@@ -84,12 +86,21 @@ def speed_table(tables: dict[str, list[Table]]) -> Table:
         ("stream", "a-stream-beside-kafka", streams),
         ("keys", "reads-by-key", key_reads),
     )
-    rows = [["load", "encrypted", "against", "ratio", "Chorus is"]]
     for command, section, comparisons in sources:
         for one in comparisons(tables[command][0]):
-            if MISSING in (one.dividend, one.divisor):
-                continue
-            ratio = median(one.dividend) / median(one.divisor)
-            load = f"[{one.load}](docs/performance.md#{section})"
-            rows.append([load, "yes" if one.is_encrypted else "no", one.peer, f"{ratio:.1f}", verdict(ratio)])
+            if MISSING not in (one.dividend, one.divisor):
+                yield one, f"[{one.load}](docs/performance.md#{section})", median(one.dividend) / median(one.divisor)
+
+
+def speed_table(tables: dict[str, list[Table]]) -> Table:
+    rows = [["load", "encrypted", "against", "ratio", "Chorus is"]]
+    for one, link, ratio in measured(tables):
+        if one.is_headline:
+            rows.append([link, "yes" if one.is_encrypted else "no", one.peer, f"{ratio:.1f}", verdict(ratio)])
     return rows
+
+
+def slower_loads(tables: dict[str, list[Table]]) -> list[str]:
+    """The other comparisons that Chorus loses, so that the three of the table do not mislead."""
+    return [f"{link} ({ratio:.1f}, against {one.peer})" for one, link, ratio in measured(tables)
+            if not one.is_headline and verdict(ratio) == "slower"]
