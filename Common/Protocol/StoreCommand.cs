@@ -169,6 +169,20 @@ internal readonly ref struct StoreCommand
     public bool IsExpiry =>
         Operation == Operation.Edit && KvEditView.TryRead(Bytes, out KvEditView first) && first.Edit == KvEdit.Expire;
 
+    /// <summary>The value of <see cref="KvCommand.Joined"/>.</summary>
+    public bool IsJoined
+    {
+        get
+        {
+            for (var fields = new WireReader(Bytes); fields.Read();)
+            {
+                if (fields is { Field: KvCommand.JoinedFieldNumber, WireType: 0 })
+                    return fields.Number != 0;
+            }
+            return false;
+        }
+    }
+
     /// <summary>Its version; see <see cref="CommandVersions"/>.</summary>
     public byte Version => CommandVersions.Of(this);
 

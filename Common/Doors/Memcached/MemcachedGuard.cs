@@ -32,6 +32,11 @@ internal sealed class MemcachedGuard : IDisposable
     /// <summary>The owner of that token.</summary>
     public Principal? Caller => _token?.Caller;
 
+    /// <summary>Whether the connection has a valid token with the rights that a command needs.</summary>
+    public bool Allows(string command, Words words) =>
+        _token is { Revoked.IsCancellationRequested: false, Caller: { } caller }
+        && Check(caller, Permissions.OfMemcached(OperationOf(command, words)), command, words) is null;
+
     /// <summary>Whether a command may run. If not, it has been answered, and its value skipped.</summary>
     public async ValueTask<bool> AdmitsAsync(string command, Words words)
     {
@@ -50,7 +55,7 @@ internal sealed class MemcachedGuard : IDisposable
         }
         else if (needed == Rights.Unlisted)
             _session.Connection.Write("ERROR\r\n"u8);
-        else if ((caller.Check(needed) ?? CheckKeys(caller, needed, command, words)) is { } denial)
+        else if (Check(caller, needed, command, words) is { } denial)
         {
             _tokens.Log.Refused(caller.Description, _address, $"memcached {operation}", denial.Message);
             await RefuseAsync(command, words, MemcachedSession.OneLine(denial.Message)).ConfigureAwait(false);
@@ -77,6 +82,9 @@ internal sealed class MemcachedGuard : IDisposable
         "stats" when words[1].SequenceEqual("reset"u8) => "stats reset",
         _ => command,
     };
+
+    private static Denial? Check(Principal caller, Rights needed, string command, Words words) =>
+        caller.Check(needed) ?? CheckKeys(caller, needed, command, words);
 
     private static Denial? CheckKeys(Principal caller, Rights needed, string command, Words words)
     {

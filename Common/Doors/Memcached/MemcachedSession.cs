@@ -8,7 +8,7 @@ using Microsoft.Extensions.Logging;
 namespace Chorus.Doors;
 
 /// <summary>
-/// One connection of a client of memcached. Its requests take effect in their order, each before the next is begun.
+/// One connection of a client of memcached. Its requests take effect in their order.
 /// </summary>
 internal sealed class MemcachedSession
 {
@@ -31,26 +31,26 @@ internal sealed class MemcachedSession
     /// <summary>All commands, by name.</summary>
     public static readonly Dictionary<string, Func<MemcachedSession, Words, ValueTask>> Commands = new()
     {
-        ["get"] = (own, words) => own._storage.GetAsync(words, withVersion: false),
-        ["gets"] = (own, words) => own._storage.GetAsync(words, withVersion: true),
-        ["gat"] = (own, words) => own._storage.GetAndTouchAsync(words, withVersion: false),
-        ["gats"] = (own, words) => own._storage.GetAndTouchAsync(words, withVersion: true),
-        ["set"] = (own, words) => own._storage.StoreAsync("set", words),
-        ["add"] = (own, words) => own._storage.StoreAsync("add", words),
-        ["replace"] = (own, words) => own._storage.StoreAsync("replace", words),
-        ["append"] = (own, words) => own._storage.StoreAsync("append", words),
-        ["prepend"] = (own, words) => own._storage.StoreAsync("prepend", words),
-        ["cas"] = (own, words) => own._storage.StoreAsync("cas", words),
-        ["delete"] = (own, words) => own._storage.DeleteAsync(words),
-        ["incr"] = (own, words) => own._storage.CountAsync(words, KvEdit.Add),
-        ["decr"] = (own, words) => own._storage.CountAsync(words, KvEdit.Subtract),
-        ["touch"] = (own, words) => own._storage.TouchAsync(words),
-        ["mg"] = (own, words) => own._meta.GetAsync(words),
-        ["ms"] = (own, words) => own._meta.SetAsync(words),
-        ["md"] = (own, words) => own._meta.DeleteAsync(words),
-        ["ma"] = (own, words) => own._meta.CountAsync(words),
-        ["me"] = (own, words) => own._meta.DescribeAsync(words),
-        ["mn"] = (own, _) => own._meta.NoOp(),
+        ["get"] = (own, words) => own.Storage.GetAsync(words, withVersion: false),
+        ["gets"] = (own, words) => own.Storage.GetAsync(words, withVersion: true),
+        ["gat"] = (own, words) => own.Storage.GetAndTouchAsync(words, withVersion: false),
+        ["gats"] = (own, words) => own.Storage.GetAndTouchAsync(words, withVersion: true),
+        ["set"] = (own, words) => own.Storage.StoreAsync("set", words),
+        ["add"] = (own, words) => own.Storage.StoreAsync("add", words),
+        ["replace"] = (own, words) => own.Storage.StoreAsync("replace", words),
+        ["append"] = (own, words) => own.Storage.StoreAsync("append", words),
+        ["prepend"] = (own, words) => own.Storage.StoreAsync("prepend", words),
+        ["cas"] = (own, words) => own.Storage.StoreAsync("cas", words),
+        ["delete"] = (own, words) => own.Storage.DeleteAsync(words),
+        ["incr"] = (own, words) => own.Storage.CountAsync(words, KvEdit.Add),
+        ["decr"] = (own, words) => own.Storage.CountAsync(words, KvEdit.Subtract),
+        ["touch"] = (own, words) => own.Storage.TouchAsync(words),
+        ["mg"] = (own, words) => own.Meta.GetAsync(words),
+        ["ms"] = (own, words) => own.Meta.SetAsync(words),
+        ["md"] = (own, words) => own.Meta.DeleteAsync(words),
+        ["ma"] = (own, words) => own.Meta.CountAsync(words),
+        ["me"] = (own, words) => own.Meta.DescribeAsync(words),
+        ["mn"] = (own, _) => own.Meta.NoOp(),
         ["version"] = (own, words) => own._server.DoAsync("version", words),
         ["quit"] = (own, words) => own._server.DoAsync("quit", words),
         ["verbosity"] = (own, words) => own._server.DoAsync("verbosity", words),
@@ -62,8 +62,6 @@ internal sealed class MemcachedSession
     private readonly KvClient _store;
     private readonly DoorCounters _counters;
     private readonly ILogger _logger;
-    private readonly StorageCommands _storage;
-    private readonly MetaCommands _meta;
     private readonly ServerCommands _server;
     private readonly TrustedTokens? _tokens;
     private MemcachedGuard? _guard;
@@ -74,8 +72,8 @@ internal sealed class MemcachedSession
         ILogger logger)
     {
         (_connection, _store, _counters, Reads, _logger) = (connection, store, counters, reads, logger);
-        _storage = new StorageCommands(this);
-        _meta = new MetaCommands(this);
+        Storage = new StorageCommands(this);
+        Meta = new MetaCommands(this);
         _server = new ServerCommands(this, options);
         _tokens = options.Tokens;
     }
@@ -92,6 +90,12 @@ internal sealed class MemcachedSession
     /// <summary>What the clients of the door have read.</summary>
     public RecentReads Reads { get; }
 
+    /// <summary>The classic commands for keys.</summary>
+    public StorageCommands Storage { get; }
+
+    /// <summary>The meta commands.</summary>
+    public MetaCommands Meta { get; }
+
     /// <summary>Whether the connection is to end.</summary>
     public bool IsOver { get; set; }
 
@@ -101,16 +105,22 @@ internal sealed class MemcachedSession
         using MemcachedGuard? guard = _guard = _tokens is null ? null : new MemcachedGuard(this, _tokens);
         PortCaller.Set(() => guard?.Caller);
         Func<ReadOnlyMemory<byte>, int> lengthMax = LengthMaxOf;
+        var pipeline = new Pipeline(this);
         while (!IsOver && await _connection.ReadLineAsync(lengthMax).ConfigureAwait(false) is { } line)
         {
             if (!line.IsEmpty && RefusesBinary(line.Span[0]))
                 break;
             _hasSpokenText = true;
-            await DoAsync(Words.Of(line)).ConfigureAwait(false);
+            Words words = Words.Of(line);
+            if (!await pipeline.TryServeAsync(words).ConfigureAwait(false))
+                await DoAsync(words).ConfigureAwait(false);
             await _connection.FlushMuchAsync().ConfigureAwait(false);
         }
         await _connection.FlushAsync().ConfigureAwait(false);
     }
+
+    /// <summary>Whether the caller may send a request. It answers nothing.</summary>
+    public bool Allows(Words words) => _guard is null || _guard.Allows(CommandOf(words), words);
 
     /// <summary>Says that a line makes no sense.</summary>
     public void AnswerBadFormat() => _connection.Write(BadFormat);
@@ -147,6 +157,8 @@ internal sealed class MemcachedSession
     public static string OneLine(string text) =>
         string.Concat(text.Select(letter => letter is >= ' ' and <= '~' ? letter : '?')).Trim();
 
+    private static string CommandOf(Words words) => words[0].Length <= 16 ? Encoding.ASCII.GetString(words[0]) : "";
+
     // As in memcached, the first byte of a connection decides its protocol.
     private bool RefusesBinary(byte first)
     {
@@ -175,7 +187,7 @@ internal sealed class MemcachedSession
             AnswerBadFormat();
             return;
         }
-        string command = words[0].Length <= 16 ? Encoding.ASCII.GetString(words[0]) : "";
+        string command = CommandOf(words);
         if (_guard is not null && !await _guard.AdmitsAsync(command, words).ConfigureAwait(false))
             return;
         if (Commands.TryGetValue(command, out Func<MemcachedSession, Words, ValueTask>? run))

@@ -15,22 +15,32 @@ internal sealed class MetaCommands(MemcachedSession session)
 
     private DoorConnection Connection => session.Connection;
 
+    /// <summary>The key and flags of an <c>mg</c>.</summary>
+    public static MetaFlags FlagsOfGet(Words words) => MetaFlags.Read(words, 2, "ENR");
+
+    /// <summary>Whether the answer to an <c>mg</c> depends on the version of the value.</summary>
+    public static bool NeedsVersion(MetaFlags flags) => "cChl".Any(flags.Has);
+
     /// <summary><c>mg KEY FLAG...</c></summary>
     public async ValueTask GetAsync(Words words)
     {
-        MetaFlags flags = MetaFlags.Read(words, 2, "ENR");
+        MetaFlags flags = FlagsOfGet(words);
         if (Refuses(flags))
             return;
         ClientResult result = flags.Has('T')
             ? await _storage.ReadAndTouchAsync(flags.Key, flags.ExpiryOf('T')).ConfigureAwait(false)
-            : await session.Store.ReadAsync(flags.Key, needsVersion: "cChl".Any(flags.Has)).ConfigureAwait(false);
-        if (!result.IsSuccess)
-        {
+            : await session.Store.ReadAsync(flags.Key, NeedsVersion(flags)).ConfigureAwait(false);
+        if (result.IsSuccess)
+            Tell(flags, KeyEntry.Of(result));
+        else
             session.AnswerFailure(result, isQuiet: false);
-            return;
-        }
+    }
+
+    /// <summary>Answers an <c>mg</c> with what was read.</summary>
+    public void Tell(MetaFlags flags, KeyEntry? entry)
+    {
         Interlocked.Increment(ref session.Counters.Gets);
-        if (KeyEntry.Of(result) is not { } entry)
+        if (entry is null)
         {
             if (!flags.IsQuiet)
                 Connection.Write($"EN{flags.Echo()}\r\n");

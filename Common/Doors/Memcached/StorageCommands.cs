@@ -43,43 +43,33 @@ internal sealed class StorageCommands(MemcachedSession session)
         return seen;
     }
 
-    /// <summary><c>set KEY FLAGS EXPTIME BYTES [noreply]</c> and its like; <c>cas</c> has the version behind BYTES.
-    /// </summary>
+    /// <summary>The commands that begin with a <see cref="StorageLine"/>.</summary>
     public async ValueTask StoreAsync(string command, Words words)
     {
         bool isCas = command == "cas";
-        int count = isCas ? 6 : 5;
-        bool isQuiet = words.Count > count && words.EndsWith("noreply"u8);
-        if (words.Count < count || words.Count > count + 1 || !words.TryNumber(4, out ulong length)
-            || length > int.MaxValue - 2)
+        StorageLine line = StorageLine.Of(words, isCas);
+        bool isQuiet = line.IsQuiet;
+        if (!line.IsSound || line.ValueBytes > MemcachedSession.ValueBytesMax)
         {
-            Refuse("CLIENT_ERROR bad command line format\r\n", isQuiet);
-            return;
-        }
-        ulong version = 0;
-        bool isSound = words.TryNumber(2, out ulong flags) & flags <= uint.MaxValue
-            & words.TrySigned(3, out long seconds) & IsKey(words[1]) & (!isCas || words.TryNumber(5, out version));
-        if (!isSound || length > MemcachedSession.ValueBytesMax)
-        {
-            if (isSound)
+            if (line.IsSound)
                 session.AnswerFailure("SERVER_ERROR object too large for cache", isQuiet);
             else
                 Refuse("CLIENT_ERROR bad command line format\r\n", isQuiet);
-            await Connection.SkipAsync((long)length + 2).ConfigureAwait(false);
+            if (line.HasValue)
+                await Connection.SkipAsync(line.ValueBytes + 2).ConfigureAwait(false);
             return;
         }
         byte[] key = words.Copy(1);
-        if (await ReadValueAsync((int)length, isQuiet).ConfigureAwait(false) is not { } value)
+        if (await ReadValueAsync(line.ValueBytes, isQuiet).ConfigureAwait(false) is not { } value)
             return;
         Interlocked.Increment(ref session.Counters.Sets);
-        var expires = new Exptime(seconds);
         // What every version of the store knows, and what it does fastest.
-        ClientResult result = command == "set" && flags == 0 && expires.IsNever
+        ClientResult result = command == "set" && line.Flags == 0 && line.Expiry.IsNever
             ? await session.Store.SetAsync(key, value).ConfigureAwait(false)
-            : await session.Store.EditAsync(expires.For(EditOf(command, key, version) with
+            : await session.Store.EditAsync(line.Expiry.For(EditOf(command, key, line.Version) with
             {
                 Value = value,
-                Flags = (uint)flags,
+                Flags = line.Flags,
             })).ConfigureAwait(false);
         Answer(result, isQuiet, "STORED\r\n", isCas ? "NOT_FOUND\r\n" : "NOT_STORED\r\n",
             isCas ? "EXISTS\r\n" : "NOT_STORED\r\n");
@@ -145,6 +135,17 @@ internal sealed class StorageCommands(MemcachedSession session)
     /// </summary>
     public static bool IsKey(ReadOnlySpan<byte> key) => key.Length is > 0 and <= MemcachedSession.KeyBytesMax;
 
+    /// <summary>Whether all words from a place on can be keys.</summary>
+    public static bool AreKeys(Words words, int from)
+    {
+        for (int place = from; place < words.Count; place++)
+        {
+            if (!IsKey(words[place]))
+                return false;
+        }
+        return true;
+    }
+
     /// <summary>Reads a value and what follows it; answers where that is wrong.</summary>
     public async ValueTask<byte[]?> ReadValueAsync(int length, bool isQuiet)
     {
@@ -178,6 +179,25 @@ internal sealed class StorageCommands(MemcachedSession session)
         return false;
     }
 
+    /// <summary>Counts the read of a key, and sends its value if there is one.</summary>
+    public void Tell(ReadOnlySpan<byte> key, KeyEntry? entry, bool withVersion)
+    {
+        Interlocked.Increment(ref session.Counters.Gets);
+        if (entry is null)
+            return;
+        Interlocked.Increment(ref session.Counters.Hits);
+        session.Reads.Add(key, entry.Version, Environment.TickCount64);
+        Connection.Write("VALUE "u8);
+        Connection.Write(key);
+        WriteNumber(entry.Flags);
+        WriteNumber((ulong)entry.Value.Length);
+        if (withVersion)
+            WriteNumber(entry.Version);
+        Connection.Write("\r\n"u8);
+        Connection.Write(entry.Value.Span);
+        Connection.Write("\r\n"u8);
+    }
+
     private async ValueTask TellAllAsync(
         Words words, int from, bool withVersion, Func<byte[], Task<ClientResult>> read)
     {
@@ -186,7 +206,7 @@ internal sealed class StorageCommands(MemcachedSession session)
             Connection.Write("ERROR\r\n");
             return;
         }
-        if (Enumerable.Range(from, words.Count - from).Any(place => !IsKey(words[place])))
+        if (!AreKeys(words, from))
         {
             session.AnswerBadFormat();
             return;
@@ -216,7 +236,7 @@ internal sealed class StorageCommands(MemcachedSession session)
                 session.AnswerFailure(results[i], isQuiet: false);
                 return false;
             }
-            Tell(keys[i], results[i], withVersion);
+            Tell(keys[i], KeyEntry.Of(results[i]), withVersion);
             await Connection.FlushMuchAsync().ConfigureAwait(false);
         }
         return true;
@@ -240,19 +260,11 @@ internal sealed class StorageCommands(MemcachedSession session)
             Refuse(result.IsOk ? done : result.IsNotFound ? absent : refused, isQuiet);
     }
 
-    private void Tell(byte[] key, in ClientResult result, bool withVersion)
+    private void WriteNumber(ulong number)
     {
-        Interlocked.Increment(ref session.Counters.Gets);
-        if (KeyEntry.Of(result) is not { } entry)
-            return;
-        Interlocked.Increment(ref session.Counters.Hits);
-        session.Reads.Add(key, entry.Version, Environment.TickCount64);
-        Connection.Write("VALUE "u8);
-        Connection.Write(key);
-        Connection.Write(withVersion
-            ? string.Create(CultureInfo.InvariantCulture, $" {entry.Flags} {entry.Value.Length} {entry.Version}\r\n")
-            : string.Create(CultureInfo.InvariantCulture, $" {entry.Flags} {entry.Value.Length}\r\n"));
-        Connection.Write(entry.Value.Span);
-        Connection.Write("\r\n"u8);
+        Span<byte> text = stackalloc byte[21];
+        text[0] = (byte)' ';
+        number.TryFormat(text[1..], out int length, provider: CultureInfo.InvariantCulture);
+        Connection.Write(text[..(1 + length)]);
     }
 }

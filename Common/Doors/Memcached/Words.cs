@@ -36,6 +36,9 @@ internal readonly struct Words
         }
     }
 
+    /// <summary>A word that exists, as a part of the line.</summary>
+    public ReadOnlyMemory<byte> MemoryOf(int place) => _all[place];
+
     /// <summary>A copy of a word, to be kept.</summary>
     public byte[] Copy(int place) => this[place].ToArray();
 

@@ -28,6 +28,9 @@ internal sealed class DoorConnection(Stream stream, DoorCounters counters, Memor
     // What any connection may hold, whatever the others do.
     private const int SmallBytes = 16 << 10;
 
+    // The buffer grows up to this size while a client keeps filling it, so that many requests can be served together.
+    private const int PipelinedBytes = 64 << 10;
+
     private byte[] _buffer = new byte[FirstBytes];
     private int _start;
     private int _end;
@@ -47,6 +50,9 @@ internal sealed class DoorConnection(Stream stream, DoorCounters counters, Memor
 
     /// <summary>Whether half of the budget is taken: then values are fetched one at a time.</summary>
     public bool IsCrowded => budget.UsedBytes > budget.BytesMax / 2;
+
+    /// <summary>What has been received and not read yet; valid until the next read.</summary>
+    public ReadOnlyMemory<byte> Buffered => _buffer.AsMemory(_start, _end - _start);
 
     /// <summary>Serves a client in lines.</summary>
     public static async Task ServeAsync(DoorClient client, Func<DoorConnection, Task> serve)
@@ -94,7 +100,7 @@ internal sealed class DoorConnection(Stream stream, DoorCounters counters, Memor
             {
                 ReadOnlyMemory<byte> line = _buffer.AsMemory(_start, seen + at);
                 _start += seen + at + 1;
-                return line.Length > 0 && line.Span[^1] == (byte)'\r' ? line[..^1] : line;
+                return BufferedInput.Trim(line);
             }
             seen = _end - _start;
             if (seen > 0 && seen >= lengthMax(_buffer.AsMemory(_start, seen)))
@@ -227,6 +233,7 @@ internal sealed class DoorConnection(Stream stream, DoorCounters counters, Memor
         await FlushAsync().ConfigureAwait(false);
         if (mayIdle && _answers.Capacity > SmallBytes)
             _answers = new ArrayBufferWriter<byte>();
+        bool wasFull = _end == _buffer.Length;
         if (_start > 0)
         {
             _buffer.AsSpan(_start, _end - _start).CopyTo(_buffer);
@@ -235,7 +242,11 @@ internal sealed class DoorConnection(Stream stream, DoorCounters counters, Memor
         if (_end == _buffer.Length)
             Resize(4 * _buffer.Length);
         else if (_end == 0 && _buffer.Length > SmallBytes)
-            Resize(FirstBytes);
+            Resize(SmallBytes);
+        else if (wasFull && _buffer.Length < SmallBytes)
+            Resize(SmallBytes);
+        else if (wasFull && _end > 0 && _buffer.Length < PipelinedBytes && !IsCrowded)
+            Resize(PipelinedBytes);
         int some = await stream.ReadAsync(_buffer.AsMemory(_end), mayIdle ? stop : Wait()).ConfigureAwait(false);
         Interlocked.Add(ref counters.ReadBytes, some);
         _end += some;

@@ -135,6 +135,18 @@ public sealed class GuardedServerTests(GuardedServer server)
     }
 
     [Fact]
+    public void Each_request_of_a_memcached_pipeline_needs_its_own_rights()
+    {
+        using TextLine line = server["limited-writer"].Memcached(), stranger = server.Memcached();
+        string refusal = $"{line.Ask("get p\r\n")}\r\n";
+        Assert.StartsWith("CLIENT_ERROR the token of limited-writer is limited", refusal, StringComparison.Ordinal);
+        line.Ask(
+            "set own/p 0 0 1\r\nx\r\nset own/q 0 0 1\r\nx\r\nset p 0 0 1\r\nx\r\n", $"STORED\r\nSTORED\r\n{refusal}");
+        line.Ask("mg own/p\r\nmg own/q\r\nmg p\r\nget own/p p\r\n", $"HD\r\nHD\r\n{refusal}{refusal}");
+        stranger.Ask("get own/p own/q\r\n", "CLIENT_ERROR unauthenticated\r\n");
+    }
+
+    [Fact]
     public async Task Status_metrics_and_page_name_no_topic_outside_a_prefix_limit()
     {
         var store = new KeyValueStore(server.Store.Client);

@@ -28,7 +28,8 @@ internal sealed class SpanningWrites
     {
         _sinceMicros ??= timeMicros;
         bool hasKeys = command.Part == StorePart.Keys;
-        if (!(hasKeys || HasSeveralSteps(command)) || !command.SpansSlots(isValid: true) || command.IsExpiry)
+        if (!(hasKeys || HasSeveralSteps(command)) || !command.SpansSlots(isValid: true) || command.IsExpiry
+            || command.IsJoined)
             return;
         if (hasKeys)
             KeyTransactions++;

@@ -79,7 +79,11 @@ internal sealed class ShardGate(ReplicaContext replica, ShardMachine shards) : I
         // A step that may release the slot is in the log. Until it is applied, neither a write nor "moved" is safe.
         if (_lastFence > applied && read.Slot is var slot && _fences[slot] > applied)
             return Refuse(target, ShardRefusal.Changing);
-        return table?.JudgeWrite(read) is not { } refusal || Refuse(target, refusal);
+        if (table?.JudgeWrite(read) is not { } refusal)
+            return true;
+        if (ReferenceEquals(refusal, ShardRefusal.SpansSlots) && !read.IsJoined)
+            SpanningRefusals++;
+        return Refuse(target, refusal);
     }
 
     /// <summary>
@@ -127,8 +131,6 @@ internal sealed class ShardGate(ReplicaContext replica, ShardMachine shards) : I
 
     private bool Refuse(in ReplyTarget target, ShardRefusal refusal)
     {
-        if (ReferenceEquals(refusal, ShardRefusal.SpansSlots))
-            SpanningRefusals++;
         replica.Responder.Refuse(target, refusal.Code, refusal.Payload, refusal.Message, refusal.Cure);
         return false;
     }

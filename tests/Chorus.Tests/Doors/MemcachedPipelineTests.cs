@@ -1,0 +1,210 @@
+using System.Net.Sockets;
+using System.Text;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Tests.Log;
+using Chorus.Tests.Properties;
+using Chorus.Tests.Shards;
+using CsCheck;
+
+namespace Chorus.Tests.Doors;
+
+/// <summary>Requests that are sent without waiting are served together, and mean what they mean alone.</summary>
+public sealed class MemcachedPipelineTests
+{
+    private readonly int _port = FreePorts.Take(1)[0];
+
+    [Fact]
+    public async Task Sets_share_an_entry_of_the_log_and_keep_their_own_flags_and_expiry()
+    {
+        using RunningServer server = await StartAsync();
+        using var line = new TextLine(_port);
+        line.Ask(
+            "set a 1 0 1\r\nx\r\nset b 2 500 2 noreply\r\nyy\r\nset c 3 -1 0\r\n\r\nset a 4 0 1\r\nz\r\n",
+            "STORED\r\nSTORED\r\nSTORED\r\n");
+        line.Ask("set d 0 0 1\r\nx\r\nset e 0 0 1\r\nx\r\n", "STORED\r\nSTORED\r\n");
+
+        line.Ask("get a c\r\nmg b f v\r\nmg c q\r\nget b\r\n",
+            "VALUE a 4 1\r\nz\r\nEND\r\nVA 2 f2\r\nyy\r\nVALUE b 2 2\r\nyy\r\nEND\r\n");
+        Assert.Matches(@"^HD t\d{3}$", line.Ask("mg b t\r\n"));
+        Assert.Equal(VersionOf(line, "d"), VersionOf(line, "e"));
+        Assert.True(VersionOf(line, "a") > VersionOf(line, "b"), "a key's second value has a version of its own");
+    }
+
+    [Fact]
+    public async Task Values_that_were_set_alone_get_versions_when_they_are_read_together()
+    {
+        using RunningServer server = await StartAsync();
+        using var line = new TextLine(_port);
+        line.Ask("set a 0 0 1\r\nx\r\n", "STORED\r\n");
+
+        string version = line.Ask("gets a b\r\n").Split(' ')[4];
+
+        line.Ask($"cas a 0 0 1 {version}\r\ny\r\n", "x\r\nEND\r\nSTORED\r\n");
+        Assert.NotEqual("0", version);
+    }
+
+    [Fact]
+    public async Task A_request_that_the_store_refuses_fails_alone()
+    {
+        using RunningServer server = await StartAsync("-valuemax", "4", "-keymax", "9");
+        using var line = new TextLine(_port);
+
+        line.Ask("set a 0 0 1\r\nx\r\nset b 0 0 5\r\nlarge\r\nset c 0 0 1\r\nx\r\n",
+            "STORED\r\nSERVER_ERROR object too large for cache\r\nSTORED\r\n");
+        line.Ask("get a b c\r\n", "VALUE a 0 1\r\nx\r\nVALUE c 0 1\r\nx\r\nEND\r\n");
+
+        line.Send("set d 0 0 1 noreply\r\nx\r\nset e 0 0 5 noreply\r\nlarge\r\nset f 0 0 1 noreply\r\nx\r\n");
+        line.ExpectEnd();
+        using var next = new TextLine(_port);
+        next.Ask("get d e f\r\n", "VALUE d 0 1\r\nx\r\nEND\r\n");
+    }
+
+    [Fact]
+    public async Task More_values_than_one_read_may_have_are_all_sent()
+    {
+        using RunningServer server = await StartAsync();
+        using var line = new TextLine(_port);
+        string value = new('x', 1 << 20);
+        line.Ask($"set k 0 0 {value.Length}\r\n{value}\r\n", "STORED\r\n");
+
+        line.Send($"get{string.Concat(Enumerable.Repeat(" k", 17))}\r\n");
+
+        for (int i = 0; i < 17; i++)
+            line.Expect($"VALUE k 0 {value.Length}\r\n{value}\r\n");
+        line.Expect("END\r\n");
+    }
+
+    [Fact]
+    public async Task Any_requests_get_the_same_answers_together_as_one_at_a_time()
+    {
+        using RunningServer server = await StartAsync("-valuemax", "4");
+        Gen<string> key = Gen.OneOf("@a", "@b", "@c", "@d", "@e");
+        Gen<string> set = Gen.Select(
+            key, Gen.OneOf("0 0", "7 0", "0 900", "0 -1", "x 0"), Gen.OneOf("", "1", "\r\n", "large"),
+            (name, numbers, value) => $"set {name} {numbers} {value.Length}\r\n{value}\r\n");
+        Gen<string> get = key.Array[0, 3].Select(names => $"get {string.Join(' ', names)}\r\n");
+        Gen<string> other = Gen.Select(
+            Gen.OneOf("mg # v f", "mg # q s", "mg # y", "mg # T-1", "delete #", "incr # 1", "gat 0 #"), key,
+            (request, name) => $"{request.Replace("#", name, StringComparison.Ordinal)}\r\n");
+        Gen.Frequency((5, set), (4, get), (2, other)).Array[2, 30].Holds(40, requests => Assert.Equal(
+            AnswersTo(requests.Select(request => new[] { request })), AnswersTo([requests])));
+    }
+
+    [Fact]
+    public void Joined_sets_do_not_speak_against_sharding_and_are_written_in_order_to_the_shards()
+    {
+        using var store = new RunningStore("-memcached", $":{_port}");
+        store.Run("wait");
+        string[] keys = [.. Enumerable.Range(0, 20).Select(number => $"key{number}")];
+        using var line = new TextLine(_port);
+        void SetAndGet(char value)
+        {
+            line.Ask(string.Concat(keys.Select(key => $"set {key} 0 0 1\r\n{value}\r\n")),
+                string.Concat(keys.Select(_ => "STORED\r\n")));
+            line.Ask(string.Concat(keys.Select(key => $"get {key}\r\n")),
+                string.Concat(keys.Select(key => $"VALUE {key} 0 1\r\n{value}\r\nEND\r\n")));
+            line.Ask($"get {string.Join(' ', keys)}\r\n",
+                string.Concat(keys.Select(key => $"VALUE {key} 0 1\r\n{value}\r\n")) + "END\r\n");
+        }
+
+        SetAndGet('1');
+        store.Init();
+        SetAndGet('2');
+        store.Join("b");
+        store.Wait();
+        SetAndGet('3');
+
+        store.TryRun("doctor");
+        Assert.DoesNotContain("have refused", store.Program.Out, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Sets_keep_their_order_when_the_leader_is_killed_in_the_middle_of_a_pipeline()
+    {
+        const int Keys = 20_000;
+        using var folder = new TemporaryDirectory();
+        using ReplicaProcess a = new("a", Path.Combine(folder.Path, "a")), b = new("b", Path.Combine(folder.Path, "b"));
+        using ReplicaProcess c = new("c", Path.Combine(folder.Path, "c"));
+        await using var client = new ChorusClient(new ChorusClientOptions
+        {
+            Servers = [a.Client, b.Client, c.Client],
+            Timeout = Waiting.Patience,
+        });
+        a.Start("-priority", "9");
+        await client.UntilStatusAsync(a.Client, status => status.Leader == "a", "a leads");
+        b.Start("-join", a.Join, "-memcached", $":{_port}");
+        c.Start("-join", a.Join);
+        await client.UntilStatusAsync(
+            b.Client, status => status.Members.Count(one => one.Member.Kind == Member.Types.Kind.Voter) == 3,
+            "all three vote");
+
+        List<string> answers = await SetAllAsync(Keys, afterFirstAnswer: a.Kill);
+
+        Dictionary<string, ulong> versions = await new KvClient(client).ScanAsync("k"u8.ToArray())
+            .ToDictionaryAsync(entry => Encoding.ASCII.GetString(entry.Key.Span), entry => entry.Version);
+        ulong last = 0;
+        foreach ((int number, string answer) in answers.Index())
+        {
+            bool isStored = versions.TryGetValue($"k{number:d5}", out ulong version);
+            if (answer == "SERVER_ERROR outcome unknown")
+                continue;
+            Assert.Equal(answer == "STORED", isStored);
+            Assert.True(!isStored || version >= last, $"key {number} was written before an earlier one");
+            last = Math.Max(last, version);
+        }
+        Assert.Contains("STORED", answers);
+    }
+
+    private static ulong VersionOf(TextLine line, string key) => ulong.Parse(line.Ask($"mg {key} c\r\n")[4..]);
+
+    private async Task<RunningServer> StartAsync(params string[] flags)
+    {
+        var server = new RunningServer(["-memcached", $":{_port}", .. flags]);
+        await server.AwaitAsync("readyz");
+        return server;
+    }
+
+    // On a busy machine an election may take longer than the port waits. It then ends the connection early.
+    private async Task<List<string>> SetAllAsync(int keys, Action afterFirstAnswer)
+    {
+        using var connection = new TcpClient("127.0.0.1", _port);
+        using var lines = new StreamReader(connection.GetStream());
+        using var patience = new CancellationTokenSource(2 * Waiting.Patience);
+        string sets = string.Concat(Enumerable.Range(0, keys).Select(number => $"set k{number:d5} 0 0 1\r\nx\r\n"));
+        Task sending = lines.BaseStream.WriteAsync(Encoding.ASCII.GetBytes(sets), patience.Token).AsTask();
+        List<string> answers = [];
+        try
+        {
+            while (answers.Count < keys && await lines.ReadLineAsync(patience.Token) is { } answer)
+            {
+                answers.Add(answer);
+                if (answers.Count == 1)
+                    afterFirstAnswer();
+            }
+            await sending;
+        }
+        catch (IOException)
+        {
+        }
+        return answers;
+    }
+
+    // Each conversation has keys of its own, and each burst is awaited.
+    private string AnswersTo(IEnumerable<string[]> bursts)
+    {
+        string prefix = $"{Guid.NewGuid():n}";
+        using var line = new TextLine(_port);
+        var answers = new StringBuilder();
+        foreach (string[] burst in bursts)
+        {
+            string requests = string.Concat(burst).Replace("@", prefix, StringComparison.Ordinal);
+            for (string answer = line.Ask($"{requests}mn\r\n"); answer != "MN"; answer = line.Ask(""))
+            {
+                answers.AppendLine(answer);
+                Assert.True(answers.Length < 100_000, "the connection has ended");
+            }
+        }
+        return answers.Replace(prefix, "@").ToString();
+    }
+}
