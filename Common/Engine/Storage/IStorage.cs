@@ -108,8 +108,11 @@ internal interface IStorage
     /// </summary>
     internal LinkOutcome Link(IStorage source, string sourceName, string name) => LinkOutcome.Failed;
 
-    /// <summary>Opens a file for a short read; null if it does not exist.</summary>
+    /// <summary>Opens a file for a short read; null if it does not exist. It may stay open for the next read.</summary>
     internal IStorageFile? OpenIfPresent(string name) => Exists(name) ? Open(name, writable: false) : null;
+
+    /// <summary>The same for a file that must exist.</summary>
+    internal IStorageFile OpenToRead(string name) => OpenIfPresent(name) ?? throw new FileNotFoundException(null, name);
 }
 
 /// <summary>The result of <see cref="IStorage.Link"/>.</summary>

@@ -16,6 +16,7 @@ internal static partial class LibC
     private const int AdviceLargePages = 14;
     private const uint StartWrite = 2;
     private const int PriorityOfThread = 0;
+    private const int NoSuchFile = 2;
     private const int Interrupted = 4;
     private const int AlreadyExists = 17;
     private const int InvalidArgument = 22;
@@ -158,9 +159,10 @@ internal static partial class LibC
 
     /// <summary>Opens a file for reading with one system call.</summary>
     /// <returns>Null on any error, and on other systems than Linux.</returns>
-    public static SafeFileHandle? TryOpenToRead(string path)
+    public static SafeFileHandle? TryOpenToRead(string path, out bool isMissing)
     {
         int descriptor = OperatingSystem.IsLinux() ? Open(path, OpenReadOnly | OpenCloseOnExec) : -1;
+        isMissing = descriptor < 0 && OperatingSystem.IsLinux() && Marshal.GetLastPInvokeError() == NoSuchFile;
         return descriptor < 0 ? null : new SafeFileHandle(descriptor, ownsHandle: true);
     }
 

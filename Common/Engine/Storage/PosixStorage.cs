@@ -121,9 +121,9 @@ internal sealed class PosixStorage : IStorage
     {
         string path = PathOf(name);
         using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Access, path);
-        if (LibC.TryOpenToRead(path) is { } handle)
+        if (LibC.TryOpenToRead(path, out bool isMissing) is { } handle)
             return new PosixFile(path, handle);
-        return Exists(name) ? Open(name, writable: false) : null;
+        return !isMissing && Exists(name) ? Open(name, writable: false) : null;
     }
 
     /// <inheritdoc/>

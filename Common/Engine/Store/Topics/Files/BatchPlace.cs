@@ -42,10 +42,9 @@ internal sealed record BatchPlace(int Slot, int Position, SegmentLink Link, uint
     {
         try
         {
-            string name = key.ListName;
-            if (!storage.Exists(name))
+            using IStorageFile? file = ExtentBytes.OpenIfPresent(storage, key.ListName, isCold);
+            if (file is null)
                 return [];
-            using IStorageFile file = isCold ? storage.OpenCold(name) : storage.Open(name, writable: false);
             byte[] slots = new byte[Math.Min(file.Length, ListBytesMax)];
             Array.Resize(ref slots, file.Read(0, slots));
             return slots;

@@ -44,6 +44,14 @@ internal sealed class ExtentBytes(IStorage storage, ExtentKey key, bool isCold =
         }
     }
 
+    /// <summary>Opens a file for reading, perhaps past the system's cache; null if it is missing.</summary>
+    public static IStorageFile? OpenIfPresent(IStorage storage, string name, bool isCold)
+    {
+        if (!isCold)
+            return storage.OpenIfPresent(name);
+        return storage.Exists(name) ? storage.OpenCold(name) : null;
+    }
+
     /// <summary>Reads a part of the extent. Gaps before a place are read as zeros.</summary>
     /// <returns>The length that was read.</returns>
     public int Read(long position, Span<byte> into)
@@ -79,7 +87,7 @@ internal sealed class ExtentBytes(IStorage storage, ExtentKey key, bool isCold =
         {
             if (into.IsEmpty)
                 return 0;
-            _file ??= OpenFile();
+            _file ??= OpenIfPresent(storage, key.FileName, isCold);
             return _file?.Read(position, into) ?? 0;
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
@@ -125,19 +133,12 @@ internal sealed class ExtentBytes(IStorage storage, ExtentKey key, bool isCold =
         return ReadFile(place.Position, header) == header.Length && header.SequenceEqual(place.Header);
     }
 
-    private IStorageFile? OpenFile()
-    {
-        if (!isCold)
-            return storage.OpenIfPresent(key.FileName);
-        return storage.Exists(key.FileName) ? storage.OpenCold(key.FileName) : null;
-    }
-
     private IStorageFile Open(SegmentLink link)
     {
         if (_segment?.Link == link)
             return _segment.Value.File;
         CloseSegment();
-        _segment = (link, storage.Open(link.FileName, writable: false));
+        _segment = (link, storage.OpenToRead(link.FileName));
         // The system may keep stale pages of a file that is read through its cache while it is written past it.
         if (isCold || SegmentWriter.WritesPastCache(_segment.Value.File.Length))
         {

@@ -10,6 +10,7 @@ internal sealed class TopicFolder(IStorage parent, string folderName = TopicFold
     /// <summary>The name of the folder.</summary>
     public const string Name = "topics";
 
+    private readonly LingeringFiles _lingering = new(TimeProvider.System);
     private volatile PosixStorage? _folder;
 
     /// <inheritdoc/>
@@ -29,17 +30,29 @@ internal sealed class TopicFolder(IStorage parent, string folderName = TopicFold
     public IReadOnlyList<string> List() => Existing?.List() ?? [];
 
     /// <inheritdoc/>
-    public IStorageFile Create(string name) => Recreate().Create(name);
+    public IStorageFile Create(string name)
+    {
+        IStorageFile file = Recreate().Create(name);
+        _lingering.Forget(name);
+        return file;
+    }
 
     /// <inheritdoc/>
-    LinkOutcome IStorage.Link(IStorage source, string sourceName, string name) =>
-        LibC.Link(Path.Combine(source.Location, sourceName), Path.Combine(Recreate().Location, name));
+    LinkOutcome IStorage.Link(IStorage source, string sourceName, string name)
+    {
+        LinkOutcome outcome =
+            LibC.Link(Path.Combine(source.Location, sourceName), Path.Combine(Recreate().Location, name));
+        if (outcome == LinkOutcome.Created)
+            _lingering.Forget(name);
+        return outcome;
+    }
 
     /// <inheritdoc/>
     public IStorageFile Open(string name, bool writable) => Created.Open(name, writable);
 
     /// <inheritdoc/>
-    IStorageFile? IStorage.OpenIfPresent(string name) => ((IStorage?)Existing)?.OpenIfPresent(name);
+    IStorageFile? IStorage.OpenIfPresent(string name) =>
+        Existing is { } folder ? _lingering.Open(folder, name) : null;
 
     /// <inheritdoc/>
     public IStorageFile OpenCold(string name) => Created.OpenCold(name);
@@ -48,10 +61,19 @@ internal sealed class TopicFolder(IStorage parent, string folderName = TopicFold
     public bool Exists(string name) => Existing?.Exists(name) ?? false;
 
     /// <inheritdoc/>
-    public void Rename(string from, string to) => Created.Rename(from, to);
+    public void Rename(string from, string to)
+    {
+        Created.Rename(from, to);
+        _lingering.Forget(from);
+        _lingering.Forget(to);
+    }
 
     /// <inheritdoc/>
-    public void Delete(string name) => Created.Delete(name);
+    public void Delete(string name)
+    {
+        Created.Delete(name);
+        _lingering.Forget(name);
+    }
 
     /// <inheritdoc/>
     public void SyncDirectory()

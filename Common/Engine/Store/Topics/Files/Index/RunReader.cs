@@ -60,7 +60,7 @@ internal sealed class RunReader(IStorage storage, IndexRun run, RootCache roots)
     {
         try
         {
-            _file ??= storage.Open(run.Name, writable: false);
+            _file ??= storage.OpenToRead(run.Name);
             if (position < 0 || _file.Read(position, into) != into.Length)
                 throw Damaged();
         }

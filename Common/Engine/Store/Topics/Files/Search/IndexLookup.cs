@@ -97,7 +97,8 @@ internal sealed class IndexLookup(KeyIndex index, HintedKeys hints, Action<long>
 
     private void Mark(RunKeys keys, bool[] marks)
     {
-        while (keys.MoveNext())
+        HintedRange last = hints.Ranges[^1];
+        while (keys.MoveNext() && !last.EndsBefore(keys.Key))
         {
             if (!hints.Matches(keys.Key))
                 continue;
