@@ -566,6 +566,31 @@ public sealed class JobStateTests
         Assert.EndsWith($"replay t c{flag}", trouble.Cure);
     }
 
+    [Fact]
+    public void Among_many_idle_topics_a_job_is_woken_on_time_and_old_messages_go_a_little_later()
+    {
+        for (int number = 0; number < 1_000; number++)
+            Write(new TopicStep { Kind = Kind.Create, Topic = $"idle{number}", Settings = new() });
+        Write(new TopicStep { Kind = Kind.CreateConfigured, Topic = "old", Settings = new() { AgeMs = 1_000 } });
+        Write(new TopicStep(PublishStep(1, 0)) { Topic = "old" });
+        Publish(1);
+        Write(Step(Kind.Share));
+        TakenJob job = Take(1)[0];
+        Assert.Empty(Due());
+
+        Settle(job, JobAction.Release, afterMs: 300);
+        Assert.Empty(Due());
+        _timeMicros += Second / 2;
+        Assert.Equal(Kind.Wake, Assert.Single(Due()).Kind);
+        Write(Assert.Single(Due()));
+        Assert.Empty(Due());
+
+        _timeMicros += Second;
+        Assert.Empty(Due());
+        _timeMicros += Second;
+        Assert.Equal("old", Assert.Single(Due()).Topic);
+    }
+
     private static TopicStep Step(Kind kind) =>
         new() { Kind = kind, Topic = "t", Consumer = "c", Count = 1, LeaseMs = 10_000, TakesSuspect = true };
 

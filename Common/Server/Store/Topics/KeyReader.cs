@@ -29,6 +29,7 @@ internal sealed class KeyReader(
     // For the loop, and for the thread of the files.
     private readonly PageBuilder _loopScratch = new();
     private readonly PageBuilder _filesScratch = new();
+    private readonly TopicScan _scan = new(pauseMicrosMax: 10 * TimeSpan.MicrosecondsPerSecond);
     private Term _term;
     private long _lookAtMicros;
 
@@ -113,9 +114,14 @@ internal sealed class KeyReader(
         foreach ((JobQueue queue, Progress progress) in _progress)
         {
             progress.HasFailed = false;
-            if (!IsCurrent(queue))
+            if (IsCurrent(queue))
+                _changed.Add(queue);
+            else
                 _progress.Remove(queue);
         }
+        // A new term begins with an entry in the log, so it counts as a change.
+        if (!_scan.TryBegin(replica.Applier.AppliedIndex.Value, state.Topics.Count, replica.Clock.MonotonicMicros))
+            return;
         foreach (Topic topic in state.Topics)
             Note(topic);
     }

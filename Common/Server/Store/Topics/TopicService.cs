@@ -17,6 +17,7 @@ namespace Chorus.Common.Store;
 internal sealed class TopicService : ITopicSource, ISnapshotFiles
 {
     private const long SummaryMicros = 250_000;
+    private const long IdleCensusMicrosMax = 10_000_000;
     private const int FetchBytesMax = 4 << 10;
 
     // How long publishes are told to retry before the disk counts as full: the log must notice, and begin to shrink.
@@ -59,6 +60,8 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
     private LogIndex _applied;
     private LogIndex _flushing;
     private LogIndex _flushed;
+    private readonly TopicScan _censusScan = new(IdleCensusMicrosMax);
+    private TopicSummary _census = new();
     private (ByteString Bytes, long UntilMicros) _summary;
 
     /// <summary>Takes over the messages of a state to which no record has been applied yet.</summary>
@@ -514,9 +517,9 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         long logBytes = _log.BytesBetween(_log.FirstIndex, _log.LastIndex.Next);
         long reservedBytes = _port.ReserveBytes + Math.Max(0, _options.Snapshots.KeepBytes - logBytes);
         var logTime = DateTimeOffset.FromUnixTimeMilliseconds((_clock.UnixMicros - _time.WallAheadMicros) / 1_000);
-        IEnumerable<ConsumerLag> consumers = TopicSummaries.Listed(_consumers.Describe(), logTime);
-        TopicSummary summary =
-            TopicSummaries.Of(_state, _store, _repair.FetchedTotal, reservedBytes, consumers, logTime);
+        if (_censusScan.TryBegin(_applied.Value, _state.Topics.Count, _clock.MonotonicMicros))
+            _census = TopicSummaries.CensusOf(_state, _store.Headroom, _consumers.Describe(), logTime);
+        TopicSummary summary = TopicSummaries.Of(_census, _state, _store, _repair.FetchedTotal, reservedBytes);
         summary.Transactions =
             _state.Transactions.Activity.Describe(_state.Transactions, logTime.ToUnixTimeMilliseconds() * 1_000);
         TopicSummaries.AddShortenedWindows(summary, _state.Producers, logTime);

@@ -13,36 +13,48 @@ internal static class TopicSummaries
     // When the topics without a size fill the disk, this many of the largest are named.
     private const int NamedMax = 3;
 
+    /// <summary>The fields of a summary that need a look at every topic. Needs the lock of the state.</summary>
+    /// <param name="state">The topics.</param>
+    /// <param name="headroom">Which of them the disk has no room for.</param>
+    /// <param name="consumers">All consumers.</param>
+    /// <param name="logTime">The time of the log.</param>
+    public static TopicSummary CensusOf(
+        TopicState state, Headroom headroom, IEnumerable<ConsumerLag> consumers, DateTimeOffset logTime)
+    {
+        return new()
+        {
+            Topics = (uint)state.Topics.Count,
+            Bytes = (ulong)state.Topics.Sum(topic => topic.Bytes),
+            Published = (ulong)state.Topics.Sum(topic => topic.Partitions.Sum(partition => (long)partition.End)),
+            LimitBytes = (ulong)Math.Min(state.Topics.Sum(topic => (decimal)topic.Settings.Bytes), long.MaxValue),
+            Largest = { ListTopics(state, headroom, logTime.ToUnixTimeMilliseconds() * 1_000) },
+            Lags = { Listed(consumers, logTime) },
+        };
+    }
+
     /// <summary>Makes the summary; needs the lock of the state.</summary>
+    /// <param name="census">The result of <see cref="CensusOf"/>, which stays unchanged.</param>
     /// <param name="state">The topics.</param>
     /// <param name="store">Their files.</param>
     /// <param name="fetchedFiles">Files that were completed from other nodes.</param>
     /// <param name="claimedBytes">The free space that is not for messages.</param>
-    /// <param name="consumers">Those from <see cref="Listed"/>.</param>
-    /// <param name="logTime">The time of the log.</param>
     public static TopicSummary Of(
-        TopicState state, MessageStore store, long fetchedFiles, long claimedBytes, IEnumerable<ConsumerLag> consumers,
-        DateTimeOffset logTime)
+        TopicSummary census, TopicState state, MessageStore store, long fetchedFiles, long claimedBytes)
     {
-        return new()
+        var summary = new TopicSummary
         {
             AtReserve = store.IsShortOfSpace,
-            RoomBytes = (ulong)Math.Max(
-                0, (decimal)store.FreeBytes - claimedBytes + state.Topics.Sum(topic => topic.Bytes)),
+            RoomBytes = (ulong)Math.Max(0, (decimal)store.FreeBytes - claimedBytes + census.Bytes),
             LinkedBytes = (ulong)store.Reclaimer.UsedBytes,
             LinkedWasteBytes = (ulong)store.Reclaimer.WastedBytes,
             LinkRefused = store.IsLinkRefused,
             FetchedFiles = (ulong)fetchedFiles,
-            Topics = (uint)state.Topics.Count,
-            Bytes = (ulong)state.Topics.Sum(topic => topic.Bytes),
-            Published = (ulong)state.Topics.Sum(topic => topic.Partitions.Sum(partition => (long)partition.End)),
             MissingBytes = store.MissingBytes,
-            LimitBytes = (ulong)Math.Min(state.Topics.Sum(topic => (decimal)topic.Settings.Bytes), long.MaxValue),
             FreeBytes = (ulong)Math.Max(0, store.FreeBytes),
             ProducerBytes = (ulong)state.Producers.UsedBytes,
-            Largest = { ListTopics(state, store.Headroom, logTime.ToUnixTimeMilliseconds() * 1_000) },
-            Lags = { consumers },
         };
+        summary.MergeFrom(census);
+        return summary;
     }
 
     /// <summary>Adds for how long repeated publishes are recognized, if that is shorter than usual.</summary>

@@ -22,6 +22,9 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
 
     private const int DueCommandsMax = 64;
 
+    // Of idle topics, messages and the leases of ordered consumers may expire this late. Jobs are never late.
+    private const long IdlePauseMicrosMax = 2 * TimeSpan.MicrosecondsPerSecond;
+
     // Enough for a name in nearly every slot.
     private const int RoutingNamesMax = 16 * ShardSlots.Count;
 
@@ -32,6 +35,8 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     private readonly TopicStepsReader _applied = new();
     private readonly Queue<BatchSummary> _validatedBatches = [];
     private readonly Queue<BatchSummary> _appliedBatches = [];
+    private readonly TopicScan _dueScan = new(IdlePauseMicrosMax);
+    private LogIndex _lastApplied;
 
     /// <summary>The topics.</summary>
     public TopicState State => _state;
@@ -104,6 +109,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     /// <summary>Applies a TOPIC_WRITE, or an EDIT with topic steps.</summary>
     public Code Apply(LogIndex index, long timeMicros, in StoreCommand command, IBufferWriter<byte> response)
     {
+        _lastApplied = index;
         if (command.Operation == Operation.KafkaCommit)
             return KafkaOffsets.Apply(_state, index, timeMicros, command, response);
         if (command.Operation == Operation.KafkaTransaction)
@@ -189,6 +195,9 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
             return;
         lock (_state.Lock)
         {
+            if (!_dueScan.TryBegin(_lastApplied.Value, _state.Topics.Count, timeMicros))
+                return;
+            int foundBefore = commands.Count;
             _state.Unread.Clear();
             AddReplayers(commands);
             foreach (Topic topic in _state.Topics.Where(IsServed).TakeWhile(_ => commands.Count < DueCommandsMax))
@@ -198,6 +207,10 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
             }
             AddWakes(timeMicros, commands);
             AddProducerExpiry(timeMicros, commands);
+            // What was found may not get into the log, and what was left out or is still being read needs another look.
+            bool isUnfinished = commands.Count > Math.Min(foundBefore, DueCommandsMax - 1) || _state.Unread.Count > 0;
+            if (isUnfinished)
+                _dueScan.EndPauseAt(timeMicros);
         }
     }
 
@@ -282,10 +295,14 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         if (_state.JobCount == 0)
             return;
         bool sparesLeases = _state.SparesLeases;
-        IEnumerable<JobQueue> due = _state.Topics.Where(IsServed).SelectMany(topic => topic.Queues)
-            .Where(queue => queue.DueMicros(sparesLeases) <= timeMicros)
-            .OrderBy(queue => queue.DueMicros(sparesLeases));
-        foreach (JobQueue queue in due.Take(DueCommandsMax))
+        List<JobQueue> due = [];
+        foreach (JobQueue queue in _state.Topics.Where(IsServed).SelectMany(topic => topic.Queues))
+        {
+            _dueScan.EndPauseAt(queue.DueMicros(sparesLeases: false));
+            if (queue.DueMicros(sparesLeases) <= timeMicros)
+                due.Add(queue);
+        }
+        foreach (JobQueue queue in due.OrderBy(queue => queue.DueMicros(sparesLeases)).Take(DueCommandsMax))
         {
             var wake = new TopicStep
             {
