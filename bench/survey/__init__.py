@@ -1,0 +1,1 @@
+"""The groups of bench/wide, and how they are measured."""
