@@ -116,6 +116,7 @@ internal sealed class ReplicaHost(
         {
             KeyringMarker.Check(options.DataDirectory, options.UsesKeys, options.Tokens);
             KeyringMarker.Note(storage, options.UsesKeys, options.Tokens);
+            TopicsVolume.Require(storage, options.ReadMounts());
         }
         using FileWatcher files = _files = new FileWatcher();
         if (directory is not null)
