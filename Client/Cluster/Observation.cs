@@ -45,6 +45,13 @@ internal sealed record Observation(ServerProcess Process, ProcessState State)
     /// <summary>Whether it shows that its group has a leader.</summary>
     public bool ShowsLeader { get; init; }
 
+    /// <summary>The status of its leader, if that is none of the observed nodes, as when it was started by hand.
+    /// </summary>
+    public Status? OtherLeader { get; init; }
+
+    /// <summary>The status of the leader that it shows; null if it shows none, or the target cannot ask.</summary>
+    public Status? Leader => ShowsLeader ? OtherLeader ?? Status : null;
+
     /// <summary>Why it is unreachable, pending or failing.</summary>
     public string Reason { get; init; } = "";
 
@@ -55,8 +62,8 @@ internal sealed record Observation(ServerProcess Process, ProcessState State)
     public bool HasEnded => State is ProcessState.Stopped or ProcessState.Failing;
 
     /// <summary>The status of a group's newest leader; null without one, or if the target cannot ask.</summary>
-    public static Status? LeaderOf(IEnumerable<Observation> seen, int group) => seen
-        .Where(one => one.ShowsLeader && one.Process.Group == group).MaxBy(one => one.Status?.Term)?.Status;
+    public static Status? LeaderOf(IEnumerable<Observation> seen, int group) =>
+        seen.Where(one => one.Process.Group == group).Select(one => one.Leader).MaxBy(leader => leader?.Term);
 
     public static bool HasLeader(IEnumerable<Observation> seen, int group) =>
         seen.Any(one => one.ShowsLeader && one.Process.Group == group);

@@ -32,7 +32,9 @@ internal sealed class ServerQueries(LaunchContext context) : IAsyncDisposable
     /// <summary>Adds to what the machines have said whether the servers respond, and are ready.</summary>
     public async Task<IReadOnlyList<Observation>> CompleteAsync(ClusterPlan plan, IReadOnlyList<Observation> found)
     {
-        Observation[] seen = await Task.WhenAll(found.Select(one => AskAsync(plan, one))).ConfigureAwait(false);
+        Observation[] asked = await Task.WhenAll(found.Select(one => AskAsync(plan, one))).ConfigureAwait(false);
+        Observation[] seen =
+            await Task.WhenAll(asked.Select(one => AskOtherLeaderAsync(plan, one, asked))).ConfigureAwait(false);
         bool IsReady(Observation one)
         {
             if (one.State != ProcessState.Running || Observation.LeaderOf(seen, one.Process.Group) is not { } leader)
@@ -108,7 +110,7 @@ internal sealed class ServerQueries(LaunchContext context) : IAsyncDisposable
             {
                 Status = status,
                 Responds = true,
-                ShowsLeader = status.Role.Equals("leader", StringComparison.OrdinalIgnoreCase),
+                ShowsLeader = Leads(status),
             };
         }
         catch (ChorusException error)
@@ -116,4 +118,27 @@ internal sealed class ServerQueries(LaunchContext context) : IAsyncDisposable
             return seen with { Reason = error.Message };
         }
     }
+
+    // Only the leader knows which members are active, and it need not be a node of the plan.
+    private async Task<Observation> AskOtherLeaderAsync(ClusterPlan plan, Observation seen, Observation[] all)
+    {
+        Member? leader = seen.Status?.Members.FirstOrDefault(one => one.Member.Id == seen.Status.Leader)?.Member;
+        if (leader is null || all.Any(one => one.Process.Name == leader.Id))
+            return seen;
+        try
+        {
+            Status? status =
+                await AskReplicaAsync(plan, seen.Process.Group, leader.ClientAddress).ConfigureAwait(false);
+            if (status is null)
+                return seen with { Reason = $"its leader {leader.Id} does not respond at {leader.ClientAddress}" };
+            bool isItsLeader = Leads(status) && status.ClusterId == seen.Status!.ClusterId;
+            return isItsLeader ? seen with { OtherLeader = status, ShowsLeader = true } : seen;
+        }
+        catch (ChorusException error)
+        {
+            return seen with { Reason = $"its leader {leader.Id} cannot be asked: {error.Message}" };
+        }
+    }
+
+    private static bool Leads(Status status) => status.Role.Equals("leader", StringComparison.OrdinalIgnoreCase);
 }

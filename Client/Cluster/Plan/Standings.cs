@@ -31,8 +31,8 @@ internal static class Standings
         string known = plan.Groups[group].ClusterId;
         bool needsKnown = known.Length > 0 && (!adoptsOther || seen.Any(one => one.ClusterId == known));
         Observation? leader = seen
-            .Where(one => one is { ShowsLeader: true, Status: not null } && (!needsKnown || one.ClusterId == known))
-            .MaxBy(one => one.Status!.Term);
+            .Where(one => one.Leader is not null && (!needsKnown || one.ClusterId == known))
+            .MaxBy(one => one.Leader!.Term);
         if (leader is null)
             return plan;
 
@@ -45,7 +45,7 @@ internal static class Standings
         }
         foreach (ServerProcess server in seen.Select(one => one.Process))
         {
-            if (leader.Status!.Members.Any(one => one.Member.Id == server.Name))
+            if (leader.Leader!.Members.Any(one => one.Member.Id == server.Name))
                 plan = plan.WithStanding(server, ServerStanding.Member);
             else if (plan.Find(server) is { Standing: ServerStanding.Member })
                 plan = plan.WithStanding(server, ServerStanding.Outside);

@@ -66,7 +66,7 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
             $"Add it with launch {logger.Name} -dir {ShellWord.Of(OwnerPath)}");
         Observation.RequireLeader(seen, 0, $"the cluster of {GuestPath} has no leader that could add the Logger");
         Status leader = Observation.LeaderOf(seen, 0)!;
-        GuestRecording recording = Describe(logger, name, seen.First(one => one.Status?.Id == leader.Id).Process);
+        GuestRecording recording = Describe(logger, name, seen.First(one => one.Leader?.Id == leader.Id).Process);
         GuestRecording? former =
             guest.Plan.Attachments.FirstOrDefault(one => one.Name == recording.Name && HasLeft(one));
         if (former is null)
