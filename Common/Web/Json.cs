@@ -31,6 +31,14 @@ internal static class Json
         return WriteLineAsync(context, TextOf(node));
     }
 
+    /// <summary>Sends what has passed through <see cref="EscapeFor"/>, with its length.</summary>
+    public static Task SendAsync(HttpContext context, byte[] body)
+    {
+        context.Response.ContentType = "application/json; charset=utf-8";
+        context.Response.ContentLength = body.Length;
+        return context.Response.Body.WriteAsync(body, context.RequestAborted).AsTask();
+    }
+
     /// <summary>Sends a line from <see cref="TextOf"/> as the body of a response.</summary>
     public static Task WriteLineAsync(HttpContext context, string json) =>
         context.Response.Body.WriteAsync(EscapeFor(context.Request, Encoding.UTF8.GetBytes(json + "\n"))).AsTask();

@@ -17,10 +17,16 @@ internal sealed class IdempotencyKey(string? caller, string key)
     {
         if (!context.Request.Headers.TryGetValue("Idempotency-Key", out StringValues keys))
             return null;
-        if (keys is not [{ Length: > 0 and <= LengthMax } key])
+        return Of(context, "Idempotency-Key", keys is [var only] ? only : null);
+    }
+
+    /// <summary>A key that the request has given in a header or field of this name.</summary>
+    public static IdempotencyKey Of(HttpContext context, string name, string? key)
+    {
+        if (key is not { Length: > 0 and <= LengthMax })
         {
             throw new ProblemException(Problem.BadRequest(
-                $"Idempotency-Key must be given once, with 1 to {LengthMax} characters", "Use a UUID"));
+                $"{name} must be given once, with 1 to {LengthMax} characters", "Use a UUID"));
         }
         string? caller = TokenGate.CallerOf(context)?.Description ?? context.Connection.ClientCertificate?.Subject;
         return new IdempotencyKey(caller, key);

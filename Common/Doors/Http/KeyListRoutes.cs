@@ -96,6 +96,11 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
                 $"the request must name 1 to {KvListing.EntriesMax} keys",
                 "Write /keys?key=a&key=b; GET /key?keys lists those that exist"));
         }
+        if (context.Request.IsOn("each"))
+        {
+            await ReadEachAsync(context, keys, withDetails).ConfigureAwait(false);
+            return;
+        }
         foreach (ReadOnlyMemory<byte> key in keys)
             DataGuard.Permit(context, key.Span);
         KeyQueries queries = await QueriesAsync(context, withDetails).ConfigureAwait(false);
@@ -114,6 +119,19 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
         body = Json.EscapeFor(context.Request, body);
         budget.Hold(context, body.Length);
         await RespondAsync(context, reads.Index, body).ConfigureAwait(false);
+    }
+
+    private async Task ReadEachAsync(HttpContext context, List<ReadOnlyMemory<byte>> keys, bool withDetails)
+    {
+        // Only that form can tell a problem from a value.
+        if (!withDetails)
+            throw new ProblemException(Problem.BadRequest("each needs details", "Add &details"));
+        KeyQueries queries = await QueriesAsync(context, needsVersions: true).ConfigureAwait(false);
+        ShardLayout? layout = door.Store.Routed.Router.Routes.Layout;
+        byte[] body = await SeparateReads.ReadAsync(context, queries, layout, keys, FirstBytes).ConfigureAwait(false);
+        body = Json.EscapeFor(context.Request, body);
+        budget.Hold(context, body.Length);
+        await Json.SendAsync(context, body).ConfigureAwait(false);
     }
 
     private async ValueTask<KeyReads> ReadAsync(
@@ -228,8 +246,6 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
         // The groups of a sharded store have no common index.
         if (index > 0 || !door.Store.Routed.IsSharded)
             context.Response.Headers["X-Chorus-Index"] = index.ToString(CultureInfo.InvariantCulture);
-        context.Response.ContentType = "application/json; charset=utf-8";
-        context.Response.ContentLength = body.Length;
-        return context.Response.Body.WriteAsync(body, context.RequestAborted).AsTask();
+        return Json.SendAsync(context, body);
     }
 }

@@ -104,9 +104,7 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         // The outcome of a write must reach its client.
         if (HttpMethods.IsGet(context.Request.Method))
             budget.Hold(context, body.Length);
-        context.Response.ContentType = "application/json; charset=utf-8";
-        context.Response.ContentLength = body.Length;
-        return context.Response.Body.WriteAsync(body, context.RequestAborted).AsTask();
+        return Json.SendAsync(context, body);
     }
 
     private static JsonObject Summarize(TopicInfo topic)

@@ -4,6 +4,7 @@ import { byteLengthOf } from "./bodies.js";
 import { onAbort } from "./wait.js";
 
 /** @import { Deadline } from "./deadline.js" */
+/** @import { Carrier } from "./lanes.js" */
 
 const LANES_MAX = 32;
 
@@ -23,14 +24,16 @@ export class Target {
   /** @type {Set<Lane>} */
   lanes = new Set();
   #stepsMax;
+  #isUnordered;
   /** @type {Map<string, Batch>} The newest batch of each key that has pending items. */
   #batchOfKey = new Map();
   /** @type {Batch | undefined} Takes the items that may use any lane. */
   #filling;
 
-  /** @param {number} stepsMax */
-  constructor(stepsMax) {
+  /** @param {Carrier} carrier */
+  constructor({ stepsMax, isUnordered }) {
     this.#stepsMax = stepsMax;
+    this.#isUnordered = isUnordered;
   }
 
   /** @param {Item} item */
@@ -60,7 +63,7 @@ export class Target {
   }
 
   #chooseLane() {
-    const lanes = [...this.lanes];
+    const lanes = this.#isUnordered ? [] : [...this.lanes];
     const free = lanes.find((lane) => !lane.batches.some((batch) => batch.isFull));
     if (free) return free;
     if (lanes.length === LANES_MAX) return lanes.sort((one, other) => one.batches.length - other.batches.length)[0];

@@ -5,6 +5,7 @@ import { PendingWrites } from "./pending-writes.js";
 import { Reading } from "./reading.js";
 import { Servers } from "./servers.js";
 import { tagOf } from "./shards.js";
+import { SharedCalls } from "./shared-calls.js";
 import { follow } from "./stream.js";
 import { subscribersOf } from "./subscribers.js";
 import { messagesOf } from "./subscription.js";
@@ -57,9 +58,6 @@ import { isMistyped, messageLanes, writeOnce } from "./writes.js";
 
 const PAGE_KEYS = 1_000;
 
-// A server takes a URL of 64 KiB, which an escaped key can exceed. Proxies often take only 8 KiB.
-const PATH_LENGTH_MAX = 8_000;
-
 /** A client of one cluster. It repeats a failed request at another server, and each write is applied once. */
 export class Chorus {
   #servers;
@@ -67,6 +65,7 @@ export class Chorus {
   // A compacted topic refuses messages without a key, which must not affect those that have one.
   #keyed;
   #keyless;
+  #shared;
   #writes = new PendingWrites();
   #warnings = new Set();
   /** @type {{topic: string, path: string} | undefined} Spares each call of a burst the check and escape of its topic. */
@@ -83,6 +82,7 @@ export class Chorus {
     this.#onError = onError;
     this.#keyed = messageLanes(this.#servers);
     this.#keyless = messageLanes(this.#servers);
+    this.#shared = new SharedCalls(this.#servers);
   }
 
   /** Waits until all earlier writes have succeeded or failed. Their errors go to their own callers. */
@@ -105,11 +105,8 @@ export class Chorus {
     const { at, signal, ...rest } = options ?? {};
     this.#warnOfUnknown("get", rest);
     if (at !== undefined) return await entryAt(this.#servers, key, at, signal);
-    const path = `/keys?details&key=${encodeURIComponent(key)}`;
-    const isLong = path.length > PATH_LENGTH_MAX;
-    const request = isLong ? { path: "/keys?details", body: JSON.stringify([`${key}`]), isRead: true } : { path };
-    const { json } = await this.#servers.send({ ...request, subject: key, signal });
-    return json[0] ? new Entry({ key, ...json[0] }) : null;
+    const fields = await this.#shared.read(key, signal);
+    return fields ? new Entry({ key, ...fields }) : null;
   }
 
   /**
@@ -259,14 +256,15 @@ export class Chorus {
     const write = Transaction.collect(build).then((steps) => {
       isBuilding = false;
       const isEmpty = Object.values(steps).every((part) => Object.keys(part).length === 0);
-      if (isEmpty) return { duplicate: false };
+      if (isEmpty) return undefined;
+      // Without a key of the caller, only this call can have sent the first copy, so there is no duplicate to report.
+      if (idempotencyKey === undefined) return this.#shared.transact(steps, signal);
       const request = { path: "/txn", subject: firstNameIn(steps), body: JSON.stringify(steps), signal };
       // A caller may skip work for a duplicate, and an early repeat would be reported as one.
-      return writeOnce(this.#servers, { ...request, outwaitsSilence: idempotencyKey !== undefined }, idempotencyKey);
+      return writeOnce(this.#servers, { ...request, outwaitsSilence: true }, idempotencyKey);
     });
-    const { duplicate } = await this.#writes.track(write, () => isBuilding);
-    // With a key that this call has made up, the first copy was its own.
-    return /** @type {TransactionResult} */ ({ duplicate: idempotencyKey !== undefined && duplicate });
+    const response = await this.#writes.track(write, () => isBuilding);
+    return /** @type {TransactionResult} */ ({ duplicate: response?.duplicate ?? false });
   }
 
   /**

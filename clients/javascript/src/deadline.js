@@ -73,6 +73,11 @@ export class Deadline {
     return Math.max(this.#start, this.advancedAt) + this.#timeoutMs - this.#clock.nowMs() - this.#totalIgnoredMs;
   }
 
+  /** One that has as much time left, and waits in no queue. */
+  copy() {
+    return new Deadline(this.#clock, this.#timeoutMs, this.#clock.nowMs() + this.leftMs() - this.#timeoutMs);
+  }
+
   /**
    * A small request that has its turn does not wait for the transfers of others, so they must not extend its time.
    * @param {boolean} ignores

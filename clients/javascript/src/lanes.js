@@ -3,12 +3,17 @@
 import { Call, Target } from "./batches.js";
 import { Deadline } from "./deadline.js";
 import { isOutage } from "./errors.js";
+import { pause } from "./wait.js";
 
 /** @import { Batch, Item, Lane } from "./batches.js" */
 /** @import { Servers } from "./servers.js" */
 
 // Enough microtasks for a result to reach its caller through a few async functions.
 const REJOIN_TURNS = 12;
+
+// So many unordered batches leave at once. While they are under way, a further one waits a moment for more calls.
+const PROMPT_LANES = 2;
+const LINGER_MS = 1;
 
 /** The outcomes by which an item returns to the front of its lane: with all others, or in one of two halves. */
 export const AGAIN = Symbol("again");
@@ -29,6 +34,7 @@ export const IN_HALVES = Symbol("in halves");
 /**
  * @typedef {object} Carrier Sends one kind of batch.
  * @property {number} stepsMax
+ * @property {boolean} [isUnordered] Gives each batch a lane of its own, so that none waits for the response to another.
  * @property {(path: string, shipment: Shipment<any>) => Promise<unknown[]>} send Returns for each item its result, its
  * error, AGAIN or IN_HALVES.
  */
@@ -58,7 +64,7 @@ export class Lanes {
    */
   add(path, item, signal) {
     signal?.throwIfAborted();
-    const target = this.#targets.get(path) ?? new Target(this.#carrier.stepsMax);
+    const target = this.#targets.get(path) ?? new Target(this.#carrier);
     this.#targets.set(path, target);
     const batch = target.place(item);
     const { lane } = batch;
@@ -75,8 +81,9 @@ export class Lanes {
    */
   async #run(path, target, lane) {
     lane.isRunning = true;
+    const lingers = this.#carrier.isUnordered && target.lanes.size > PROMPT_LANES && !lane.batches[0].isFull;
     // The calls of the running code can still join the first batch, and their timeouts begin when that code has ended.
-    await undefined;
+    await (lingers ? pause(LINGER_MS) : undefined);
     lane.advancedAt = this.#servers.clock.nowMs();
     this.#expireCalls(lane);
     while (lane.batches.length > 0) {

@@ -35,9 +35,9 @@ const KNOWN_MAP_INTERVAL_MS = 10_000;
  * jobs divide a limit of their own. Large requests have queues apart, each of which also keeps to the window.
  */
 export class Pool {
+  shards = new ShardMap();
   #servers;
   #window;
-  #shards = new ShardMap();
   /** @type {Map<string, Queue>} */
   #queues = new Map();
   /** @type {Set<Waiter>} Those of all queues that have not left, in their order. */
@@ -159,7 +159,7 @@ export class Pool {
   /** @param {Need} need */
   #queueNameOf({ request, isRetry, bytes }) {
     const size = bytes > SMALL_BYTES ? "large" : "small";
-    return `${kindOf(request, isRetry)} ${size} ${this.#shards.shardOf(request)}`;
+    return `${kindOf(request, isRetry)} ${size} ${this.shards.shardOf(request)}`;
   }
 
   #watchForStalls() {
@@ -174,7 +174,7 @@ export class Pool {
   async #sortByShard() {
     this.#mapDueAt = Infinity;
     const { status, json } = await this.#servers.askForSlots();
-    const hasChanged = this.#shards.learn(json);
+    const hasChanged = this.shards.learn(json);
     this.#mapDueAt = nowMs() + (status === 200 && !hasChanged ? KNOWN_MAP_INTERVAL_MS : MAP_INTERVAL_MS);
     if (!hasChanged) return;
     for (const queue of this.#queues.values()) queue.clear();
@@ -193,6 +193,8 @@ function kindOf(request, isRetry) {
   if (isRetry) return "retries";
   // These stay at a hung server for long, and other calls must not wait behind them.
   if (request.outwaitsSilence) return "transactions";
+  // These may count as large, and yet their calls must pass an upload.
+  if (request.isShared) return "shared";
   return request.lane ? "batches" : "calls";
 }
 

@@ -18,16 +18,32 @@ export class Retries {
   /** @type {Set<string>} The servers that have had an attempt. */
   tried = new Set();
   mayHaveArrived = false;
+  #request;
   #isWrite;
   #clock;
   /** Of the first attempt that may have arrived, or else of the latest. */
   #sentAt = 0;
 
   /** @param {Request} request */
-  constructor({ body, batch, isRead }) {
+  constructor(request) {
+    const { body, batch, isRead } = request;
+    this.#request = request;
     this.#isWrite = !isRead && (batch ?? body) !== undefined;
     // The cluster forgets a write also while this machine sleeps.
     this.#clock = this.#isWrite ? nowWithSleepMs : nowMs;
+  }
+
+  /** For a call that goes on alone. The attempts of its batch have been its own, too. */
+  copy() {
+    const copy = new Retries(this.#request);
+    copy.mayHaveArrived = this.mayHaveArrived;
+    copy.#sentAt = this.#sentAt;
+    // A refusal of the batch says nothing about this call.
+    if (!isOutage(this.lastError)) return copy;
+    copy.lastError = this.lastError;
+    copy.failures = this.failures;
+    copy.tried = new Set(this.tried);
+    return copy;
   }
 
   /** Whether it is too late to begin another attempt. */

@@ -50,6 +50,7 @@ const JSON_TYPE = { "Content-Type": "application/json" };
  * @property {string} [subject] The key or topic that decides its shard, unless the path begins with a topic.
  * @property {boolean} [isForJob] Whether it renews, acknowledges or releases jobs.
  * @property {boolean} [outwaitsSilence] Whether its first attempt goes on at a silent server.
+ * @property {boolean} [isShared] Whether it carries calls that go on alone if it fails. It then has only one attempt.
  * @property {string} [method] In place of POST.
  * @property {Record<string, string>} [headers]
  * @property {AbortSignal} [signal]
@@ -138,6 +139,14 @@ export class Servers {
   }
 
   /**
+   * Returns undefined until the pool has had a reason to learn the shards.
+   * @param {Request} request
+   */
+  shardOf(request) {
+    return this.#pool.shards.shardOf(request);
+  }
+
+  /**
    * Precedes each attempt. Returns undefined if there is nothing to wait for.
    * @param {AbortSignal} [signal]
    * @param {Deadline} [deadline] Ends the wait without an error.
@@ -165,10 +174,9 @@ export class Servers {
    * Repeats a request until a server responds or the time is over. It must be safe to repeat.
    * @param {Request} request
    */
-  async send(request, deadline = new Deadline(this.clock, this.timeoutMs)) {
+  async send(request, deadline = new Deadline(this.clock, this.timeoutMs), retries = new Retries(request)) {
     const { path, signal, batch } = request;
     let body = checkedBody(request.body);
-    const retries = new Retries(request);
     while (true) {
       try {
         const bytes = batch && body === undefined ? batch.bytes : bytesOf(path, body);
@@ -184,7 +192,7 @@ export class Servers {
       } catch (error) {
         if (error === signal?.reason || !(error instanceof ChorusError)) throw error;
         retries.note(error);
-        if (!isOutage(error) || retries.untrusted.size === this.count) throw error;
+        if (!isOutage(error) || request.isShared || retries.untrusted.size === this.count) throw error;
         if (batch && !retries.mayHaveArrived) {
           body = undefined;
           batch.discardBody();

@@ -14,6 +14,10 @@ const PROBE_LAG_MS = 2_500;
 // Node's fetch gives up so long after it has handed the last piece of a body to the connection.
 const HEADERS_TIMEOUT_MS = 300_000;
 
+// A server responds to a batch without a shard that stays silent for this long after the others.
+const SHARD_PATIENCE_MS = 250;
+const SILENT_SHARD = { status: 504, code: "outcome_unknown" };
+
 /** A real one can only be read outside of the simulated time. */
 class ModelBlob {
   constructor(pieces) {
@@ -32,7 +36,7 @@ export function seededRandom(seed) {
   };
 }
 
-/** One topic and the table of its producers. */
+/** One topic and the table of its producers, and keys. */
 export class ModelCluster {
   partitions = [[], [], [], []];
   full = new Set();
@@ -40,6 +44,11 @@ export class ModelCluster {
   hashes = new Map();
   /** For each value, when it was stored, and how often the table had been emptied by then. */
   copies = new Map();
+  entries = new Map();
+  /** The version that each transaction has got, by its key and its bytes. */
+  markers = new Map();
+  /** For each value of a key, the versions with which it was written. */
+  versions = new Map();
   #epoch = 0;
   #stored = 0;
 
@@ -86,6 +95,26 @@ export class ModelCluster {
     return parts.size > 1 || refusal.code === "overtaken" ? { ...refusal, partial: true, places } : refusal;
   }
 
+  transact(key, transaction) {
+    const marker = key + JSON.stringify(transaction);
+    if (this.markers.has(marker)) return { duplicate: true, version: this.markers.get(marker) };
+    if (transaction.if?.some(({ key, exists }) => this.entries.has(key) !== exists)) {
+      return { status: 412, code: "condition_failed" };
+    }
+    const version = this.markers.size + 1;
+    this.markers.set(marker, version);
+    for (const [key, value] of Object.entries(transaction.set ?? {})) {
+      this.entries.set(key, { key, value, version });
+      this.versions.set(value, [...(this.versions.get(value) ?? []), version]);
+    }
+    for (const key of transaction.delete ?? []) this.entries.delete(key);
+    return { duplicate: false, version };
+  }
+
+  read(key) {
+    return this.entries.get(key) ?? null;
+  }
+
   #apply(partition, producer, sequence, values) {
     const entry = `${partition} ${producer}`;
     const known = this.table.get(entry) ?? [];
@@ -113,6 +142,14 @@ const CONNECT_ERRORS = [
 ];
 
 const withoutNulls = (fields) => Object.entries(fields).filter(([, value]) => value !== null);
+
+/** The keys of a read, or the transactions of a request. */
+function callsIn(path, query, headers, body) {
+  if (path === "/keys") return body ? JSON.parse(body) : query.getAll("key");
+  if (path !== "/txn") return undefined;
+  const json = JSON.parse(body);
+  return query.has("each") ? json : [{ idempotency_key: headers["Idempotency-Key"], transaction: json }];
+}
 
 /** The client takes the model for the global fetch. */
 export function connect({ servers, fetch }, options) {
@@ -216,6 +253,7 @@ export class World {
     const body = given?.text ?? given;
     const { origin, pathname, searchParams } = new URL(address);
     const server = this.servers.find(({ url }) => url === origin);
+    const calls = callsIn(pathname, searchParams, headers, body);
     const request = {
       server,
       at: this.now,
@@ -226,7 +264,8 @@ export class World {
       signal,
       bytes: HEADER_BYTES + Buffer.byteLength(body ?? ""),
       pieceBytes: given?.pieceBytes ?? Infinity,
-      isLeaderless: this.leaderless?.test(decodeURIComponent(address) + body),
+      isLeaderless: calls?.every(this.#isLeaderless) ?? this.#isLeaderless(decodeURIComponent(address) + body),
+      calls,
       route: pathname.split("/").at(-1),
       lane: searchParams.get("lane"),
       number: Number(searchParams.get("number")),
@@ -275,6 +314,7 @@ export class World {
   async #exchange(request) {
     const { server, messages } = request;
     const apply = () => {
+      if (request.calls) return this.#serveCalls(request);
       if (!messages) return this.routes[request.route]?.(request) ?? [];
       return this.cluster.publish(request, this.chance(this.faults.growth));
     };
@@ -301,6 +341,34 @@ export class World {
     if (this.downlink.bytesPerSecond < Infinity) await this.downlink.cross(HEADER_BYTES, request.signal);
     if (this.chance(this.faults.lostResponse)) throw new Error("reset");
     return json;
+  }
+
+  #isLeaderless = (call) => Boolean(this.leaderless?.test(JSON.stringify(call)));
+
+  /** A route stands for the response to each call. */
+  async #serveCalls(request) {
+    const { calls, route, query } = request;
+    const isRead = route === "keys";
+    const isShared = query.has("each");
+    if (isShared && !isRead && this.chance(this.faults.oldServer)) return { status: 400, code: "bad_request" };
+    const serve = (call) =>
+      isRead ? this.cluster.read(call) : this.cluster.transact(call.idempotency_key, call.transaction);
+    if (this.routes[route]) {
+      const json = await this.routes[route](request);
+      if (json instanceof Response || json.status) return json;
+      for (const call of calls) serve(call);
+      return isShared ? calls.map(() => (isRead ? json[0] : json)) : json;
+    }
+    if (!isShared) return isRead ? calls.map(serve) : serve(calls[0]);
+    const results = calls.map((call) => {
+      if (this.#isLeaderless(call)) return SILENT_SHARD;
+      if (isRead && this.chance(this.faults.largeValues)) return { status: 413, code: "too_large" };
+      if (!this.chance(this.faults.slowShard)) return serve(call);
+      setTimeout(() => serve(call), this.pick([1, 500, 40_000]));
+      return SILENT_SHARD;
+    });
+    if (results.includes(SILENT_SHARD)) await sleep(SHARD_PATIENCE_MS);
+    return results;
   }
 
   #upload({ bytes, pieceBytes, signal }) {

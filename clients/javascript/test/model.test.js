@@ -112,8 +112,9 @@ scenario("queued calls move on when a request of another kind has left their ser
   world.requests[0].server.state = "hung";
   const publish = client.publish("t", "a");
   await sleep(2_500);
-  const gets = times(100, () => client.get("k"));
-  await gets.at(-1);
+  const gets = times(5_000, () => client.get("k"));
+  // The first ones wait for their own attempts at the hung server.
+  await Promise.any(gets);
   assert.ok(world.now < 3_500, `${world.now} ms`);
   await Promise.all([publish, ...gets]);
 });
@@ -198,13 +199,14 @@ scenario("calls to a shard that is down hold up no others", async (world, client
     await sleep(4_000);
   }
   assert.equal((await failing).filter(({ status }) => status !== "rejected").length, 0);
-  assert.ok(world.now <= TIMEOUT_MS + 2, `${world.now} ms`);
+  // The response to a batch for both shards is progress for those behind it.
+  assert.ok(world.now <= TIMEOUT_MS + 500, `${world.now} ms`);
 });
 
 scenario("many shards that are down share the connections, and their calls outlast that", async (world, client) => {
   world.routes.slots = () => times(1_024, (slot) => slot % 64);
-  world.leaderless = /key=/;
-  const calls = Promise.all(times(3_000, (i) => client.get(`${i}`)));
+  world.leaderless = /item/;
+  const calls = Promise.all(times(3_000, (i) => client.get(`item ${i}`)));
   await sleep(15_000);
   for (const { openMax } of world.servers) assert.ok(openMax <= 200, `${openMax} connections`);
   world.leaderless = undefined;
@@ -217,10 +219,10 @@ const renewedBefore = (world, ms) =>
 scenario("a burst over many shards keeps to the limit, and leaves renewals their pace", async (world, client) => {
   world.routes.slots = () => times(1_024, (slot) => slot % 64);
   world.routes.take = () => ({ messages: times(200, (offset) => ({ offset, receipt: `${offset}` })) });
-  world.leaderless = /key=/;
-  const calls = times(40, () => client.get("k"));
+  world.leaderless = /item/;
+  const calls = times(5_000, () => client.get("item"));
   await sleep(500);
-  calls.push(...times(3_000, (i) => client.get(`{${Math.floor(i / 40)}}`)));
+  calls.push(...times(3_000, (i) => client.get(`item {${Math.floor(i / 40)}}`)));
   await sleep(1);
   for (const { openMax } of world.servers) assert.ok(openMax <= 256, `${openMax} connections`);
   const stop = new AbortController();
@@ -307,8 +309,8 @@ scenario("an unsent call is removed by its signal, or expires without maybeAppli
   await assert.rejects(cancelled, { name: "AbortError" });
   assert.equal(world.requests.length, 0);
   for (const server of world.servers) server.state = "hung";
-  const calls = times(1_000, (i) => (i % 2 ? client.set("k", 1) : client.publish(`t${i}`, i)).catch((error) => error));
-  const errors = await Promise.all(calls);
+  const calls = times(1_000, (i) => (i % 2 ? client.set("k", "".padEnd(8_000)) : client.publish(`t${i}`, i)));
+  const errors = await Promise.all(calls.map((call) => call.catch((error) => error)));
   assert.deepEqual(
     [errors[1], errors[998], errors[999]].map((error) => error.maybeApplied),
     [true, false, false],
@@ -322,7 +324,7 @@ scenario(
     world.latencyMs = 100;
     world.routes.take = () => ({ messages: [{ offset: 0, receipt: "r" }] });
     world.routes.messages = () => new Response('id: 1\ndata: {"value":"a"}\n\n');
-    const sets = times(2_000, () => client.set("k", 1).then(() => world.now));
+    const sets = times(2_000, () => client.set("k", "".padEnd(20_000)).then(() => world.now));
     await sleep(1);
     const publishes = times(30, (i) => client.publish("t", `${i}`.padEnd(100_000), { key: "k" }));
     for await (const _ of client.subscribe("t")) break;
@@ -330,7 +332,7 @@ scenario(
     await client.work("t", "c", () => sleep(1_000).then(() => stop.abort()), { leaseMs: 600, signal: stop.signal });
     assert.ok(world.now < 1_500 && world.requests.filter(({ route }) => route === "extend").length >= 2);
     const ends = await Promise.all(sets);
-    assert.ok(ends.slice(100).every((end, i) => end > ends[i]));
+    assert.ok(ends.at(-1) > 2_000 && ends.slice(100).every((end, i) => end > ends[i]));
     await Promise.all(publishes);
   },
   { timeoutMs: 1_000 },

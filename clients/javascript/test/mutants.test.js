@@ -64,6 +64,34 @@ const MUTANTS = [
     tests: "the wall clock",
     failure: "no copy is sent too late",
   },
+  {
+    name: "a transaction has another key when it goes on alone",
+    file: "shared-calls.js",
+    change: ['"Idempotency-Key": key', '"Idempotency-Key": randomName()'],
+    tests: "each read and transaction",
+    failure: "nothing doubles",
+  },
+  {
+    name: "a transaction forgets that its batch may have arrived",
+    file: "retries.js",
+    change: ["copy.mayHaveArrived = this.mayHaveArrived", ""],
+    tests: "each read and transaction",
+    failure: "a clear failure is not stored",
+  },
+  {
+    name: "the refusal of a batch fails its calls",
+    file: "shared-calls.js",
+    change: ["!(error instanceof ChorusError) ||", "!isOutage(error) ||"],
+    tests: "each read and transaction",
+    failure: "a sound call does not fail",
+  },
+  {
+    name: "a call takes the result of another",
+    file: "shared-calls.js",
+    change: ["results[index]", "results[0]"],
+    tests: "each read and transaction",
+    failure: "a read gets its own key|a read is not older|a write is applied|a sound call",
+  },
 ];
 
 for (const { name, file, change, tests, failure } of MUTANTS) {
@@ -79,7 +107,8 @@ for (const { name, file, change, tests, failure } of MUTANTS) {
     writeFileSync(path, source.replace(...change));
     // It runs the usual seeds, and reports on its own.
     const { CHORUS_SEEDS, CHORUS_FIRST_SEED, NODE_TEST_CONTEXT, ...env } = process.env;
-    const options = [`--test-name-pattern=${tests}`, "--test-reporter=spec", "test/link.test.js"];
+    const model = tests === "each read and transaction" ? "test/keys.test.js" : "test/link.test.js";
+    const options = [`--test-name-pattern=${tests}`, "--test-reporter=spec", model];
     const { stdout } = spawnSync(process.execPath, options, { cwd: copy, env, encoding: "utf8" });
     assert.match(stdout, new RegExp(`Error: .*(${failure})`));
   });

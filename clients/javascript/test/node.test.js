@@ -102,19 +102,19 @@ test("close leaves only streams open", { timeout: 60_000 }, async (t) => {
   });
   const client = fromKeyring(folder);
   const messages = client.subscribe("t");
+  t.after(() => messages.return());
   const [next, slow] = [messages.next(), client.get("slow")];
-  do await Promise.all(Array.from({ length: 100 }, () => client.set("k", 1)));
+  do await Promise.all(Array.from({ length: 100 }, () => client.set("k", 1, { idempotencyKey: "k" })));
   while (held.size < 2);
   const open = [...sockets].filter((socket) => !socket.destroyed);
   const closed = Promise.all(open.map((socket) => once(socket, "close")));
-  assert.ok(open.length <= 32, `${open.length} connections`);
+  assert.ok(open.length <= 32 + 1, `${open.length} connections`);
   await client.close();
   held.get("get").end("[null]");
   assert.equal(await slow, null);
   await closed;
   held.get("stream").write('id: 1\ndata: {"value":"a"}\n\n');
   assert.equal((await next).value.value, "a");
-  await messages.return();
 });
 
 test("the next ticket uses the connection of the one that has expired", async (t) => {

@@ -5,7 +5,7 @@ from contextlib import asynccontextmanager, closing
 from datetime import datetime, timedelta
 from typing import Literal, TypeVar
 
-from ._calls import Listing, create_topic, get
+from ._calls import Listing, create_topic
 from ._errors import ChorusError
 from ._job import Handler, Queue
 from ._keyring import Folder, read_keyring
@@ -13,6 +13,7 @@ from ._pages import Pages, filter_of
 from ._past import History, Moment, PastChange, entry_at
 from ._reading import AsyncReading
 from ._servers import Servers, Tls, context_of, urls_of
+from ._shared_calls import get
 from ._stream import Stream
 from ._subscribers import Subscribers, subscribers_of
 from ._subscription import StreamMessage, Subscription

@@ -135,6 +135,8 @@ class Lane:
         self.steps_max = steps_max
         self.batches: list[Batch] = []
         self.is_running = False
+        # Whether its first batch waits a moment for more calls.
+        self.lingers = False
         # When the lane began to send, or a batch last had a clear outcome.
         self.advanced_at = -math.inf
         # Of the batch that is under way.
@@ -169,8 +171,9 @@ class Lane:
 class Target:
     """The lanes to one path. It decides which batch takes an item."""
 
-    def __init__(self, steps_max: int) -> None:
+    def __init__(self, steps_max: int, is_unordered: bool) -> None:
         self.lanes: list[Lane] = []
+        self._is_unordered = is_unordered
         self._steps_max = steps_max
         # The newest batch of each key that has pending items.
         self._batch_of_key: dict[str | None, Batch] = {}
@@ -205,10 +208,11 @@ class Target:
         return self._filling
 
     def _choose_lane(self) -> Lane:
-        for lane in self.lanes:
+        lanes = [] if self._is_unordered else self.lanes
+        for lane in lanes:
             if not any(batch.is_full for batch in lane.batches):
                 return lane
-        if len(self.lanes) == LANES_MAX:
-            return min(self.lanes, key=lambda lane: len(lane.batches))
+        if len(lanes) == LANES_MAX:
+            return min(lanes, key=lambda lane: len(lane.batches))
         self.lanes.append(Lane(self._steps_max))
         return self.lanes[-1]

@@ -11,17 +11,6 @@ from ._values import Duration, Entry, age_ms_of, escape, is_hidden_marker, segme
 
 PAGE_KEYS = 1000
 
-# A server takes a URL of 64 KiB, which an escaped key can exceed. Proxies often take only 8 KiB.
-PATH_LENGTH_MAX = 8000
-
-
-async def get(servers: Servers, key: str) -> Entry | None:
-    request = Request(f"/keys?details&key={escape('a key', key)}", subject=key)
-    if len(request.path) > PATH_LENGTH_MAX and isinstance(key, str):
-        request = Request("/keys?details", encode([key]), method="POST", subject=key, is_read=True)
-    [fields] = (await servers.send(request)).json
-    return Entry(fields) if fields else None
-
 
 async def create_topic(servers: Servers, topic: str, age: Duration | None, **settings: int | None) -> None:
     settings["age_ms"] = None if age is None else age_ms_of(age)

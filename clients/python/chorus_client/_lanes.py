@@ -18,6 +18,10 @@ IN_HALVES = object()
 # Tells a thread to send the batch of its call.
 TURN = object()
 
+# So many unordered batches leave at once. While they are under way, a further one waits a moment for more calls.
+PROMPT_LANES = 2
+LINGER_SECONDS = 0.001
+
 
 @dataclass(frozen=True, eq=False)
 class Carrier:
@@ -26,6 +30,8 @@ class Carrier:
     steps_max: int
     # Returns for each item its result, its error, AGAIN or IN_HALVES.
     send: Callable[["Lanes", Shipment], Awaitable[Sequence[object]]]
+    # Gives each batch a lane of its own, so that none waits for the response to another.
+    is_unordered: bool = False
 
 
 class Lanes:
@@ -104,12 +110,14 @@ class Lanes:
         with self.scope.lock:
             targets = self.scope.targets
             if self.target not in targets:
-                targets[self.target] = Target(self._carrier.steps_max)
+                targets[self.target] = Target(self._carrier.steps_max, self._carrier.is_unordered)
             batch = targets[self.target].place(item)
             call = Call(item, self.servers.clock.now(), self.servers.runtime.mailbox(), batch)
             batch.calls[call] = None
             if not batch.lane.is_running:
                 batch.lane.is_running = True
+                is_crowded = len(targets[self.target].lanes) > PROMPT_LANES
+                batch.lane.lingers = self._carrier.is_unordered and is_crowded and not batch.is_full
                 self._choose_sender(batch.lane)
             return call
 
@@ -130,7 +138,8 @@ class Lanes:
             task.add_done_callback(lambda _: self._hand_over(lane))
             lane.cancel = task.cancel
         else:
-            lane.sender = next(reversed(self._close_first(lane).calls))
+            batch = lane.batches[0] if lane.lingers else self._close_first(lane)
+            lane.sender = next(reversed(batch.calls))
             lane.sender.mailbox.put(TURN)
 
     def _close_first(self, lane: Lane) -> Batch:
@@ -138,6 +147,9 @@ class Lanes:
         return lane.batches[0]
 
     async def _send_first(self, lane: Lane) -> None:
+        if lane.lingers:
+            lane.lingers = False
+            await self.servers.runtime.sleep(LINGER_SECONDS)
         with self.scope.lock:
             batch = self._close_first(lane)
             if not batch.calls:

@@ -139,6 +139,9 @@ def kind_of(request: Request, is_retry: bool) -> str:
     # These stay at a hung server for long, and other calls must not wait behind them.
     if request.outwaits_silence:
         return "transactions"
+    # These may count as large, and yet their calls must pass an upload.
+    if request.is_shared:
+        return "shared"
     return "batches" if request.batch else "calls"
 
 
@@ -156,7 +159,7 @@ class Pool:
         self._lock = lock
         self._rotation = rotation
         self._attempts_max = min(ATTEMPTS_PER_SERVER_MAX, ATTEMPTS_MAX / len(rotation.urls))
-        self._shards = ShardMap()
+        self.shards = ShardMap()
         self._queues: dict[object, Queue] = {}
         self._map_due_at = -math.inf
 
@@ -218,7 +221,7 @@ class Pool:
     def _sort_by_shard(self, content: object) -> bool:
         """Returns whether the map has changed."""
         with self._lock:
-            if not self._shards.learn(content):
+            if not self.shards.learn(content):
                 return False
             for waiter in [waiter for queue in self._queues.values() for waiter in queue.waiters]:
                 del waiter.queue.waiters[waiter]
@@ -240,7 +243,7 @@ class Pool:
         return self._queues[name]
 
     def _queue_name_of(self, need: Need, is_retry: bool) -> object:
-        return kind_of(need.request, is_retry), need.size > SMALL_BYTES, self._shards.shard_of(need.request)
+        return kind_of(need.request, is_retry), need.size > SMALL_BYTES, self.shards.shard_of(need.request)
 
     def _has_room(self, queue: Queue, url: str) -> bool:
         attempts = queue.attempts.count(url)

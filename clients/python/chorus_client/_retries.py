@@ -1,3 +1,4 @@
+import copy
 import math
 
 from ._clock import now, now_with_sleep
@@ -27,6 +28,15 @@ class Retries:
         # Of the first attempt that may have arrived, or else of the latest.
         self._sent_at = 0.0
         self._may_have_arrived = False
+
+    def copy_for(self, request: Request) -> "Retries":
+        """For a call that goes on alone. The attempts of its batch have been its own, too."""
+        own = Retries(request)
+        own._may_have_arrived, own._sent_at = self._may_have_arrived, self._sent_at
+        # A refusal of the batch says nothing about this call.
+        if self.last_error and is_outage(self.last_error):
+            own.last_error, own.failures, own.tried = copy.copy(self.last_error), self.failures, self.tried.copy()
+        return own
 
     def is_too_old(self) -> bool:
         """Whether it is too late to begin another attempt."""

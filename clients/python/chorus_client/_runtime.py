@@ -52,6 +52,8 @@ class Request(NamedTuple):
     on_headers: Callable[[Callable[[str], str | None]], None] | None = None
     # Whether it changes nothing, although it is a POST.
     is_read: bool = False
+    # Whether it carries calls that go on alone if it fails. It then has only one attempt.
+    is_shared: bool = False
 
 
 class Stopped(Exception):

@@ -60,6 +60,8 @@ class Scope:
         self.lane_names = lane_names
         self.writes = PendingWrites(runtime)
         self.survey: Survey | None = None
+        # Of the value that was read last. The next ones are probably as large.
+        self.value_size = 0
 
 
 class Scopes:

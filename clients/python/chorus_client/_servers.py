@@ -171,7 +171,7 @@ class Servers:
                 break
             except ChorusError as error:
                 retries.note(error)
-                if not is_outage(error) or len(retries.untrusted) == len(self.urls):
+                if not is_outage(error) or retries.request.is_shared or len(retries.untrusted) == len(self.urls):
                     raise
             retries.reopen_batch()
             await self.runtime.sleep(min(backoff(retries.failures), deadline.left()))

@@ -12,6 +12,7 @@ from ._lanes import AGAIN, IN_HALVES, Carrier, Lanes
 from ._retries import Retries
 from ._runtime import Batched, Request
 from ._servers import Servers, encode
+from ._shared_calls import transact
 from ._transaction import Transaction, finish, keys_in, messages_in
 from ._values import Fields, Place, escape, segment_of
 
@@ -22,14 +23,17 @@ STEPS_MAX = 127
 
 
 async def commit(servers: Servers, transaction: Transaction, idempotency_key: str | None) -> None:
-    if steps := finish(transaction):
-        # In a sharded store, all its keys and topics have the same slot.
-        names = keys_in(steps) or [message["topic"] for message in messages_in(steps)]
-        # A caller may skip work for a duplicate, and an early repeat would be reported as one.
-        request = Request("/txn", encode(steps), subject=names[0], outwaits_silence=idempotency_key is not None)
-        reply = await write_once(servers, request, idempotency_key)
-        # With a key that this call has made up, the first copy was its own.
-        transaction.duplicate = idempotency_key is not None and reply["duplicate"]
+    if not (steps := finish(transaction)):
+        return
+    # In a sharded store, all its keys and topics have the same slot.
+    names = keys_in(steps) or [message["topic"] for message in messages_in(steps)]
+    # Without a key of the caller, only this call can have sent the first copy, so there is no duplicate to report.
+    if idempotency_key is None:
+        await transact(servers, encode(steps), names[0])
+        return
+    # A caller may skip work for a duplicate, and an early repeat would be reported as one.
+    request = Request("/txn", encode(steps), subject=names[0], outwaits_silence=True)
+    transaction.duplicate = (await write_once(servers, request, idempotency_key))["duplicate"]
 
 
 async def publish(servers: Servers, topic: str, message: Fields, idempotency_key: str | None) -> Place:

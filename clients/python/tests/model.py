@@ -25,6 +25,9 @@ HEADER_BYTES = 200
 # This is two intervals of probing and polling.
 PROBE_LAG = 2.5
 
+# A server responds to a batch without a shard that stays silent for this long after the others.
+SHARD_PATIENCE = 0.25
+
 
 def seeds(usual_count):
     """CHORUS_SEEDS sets their number, and CHORUS_FIRST_SEED the first."""
@@ -44,7 +47,7 @@ def scenario(**options):
 
 
 class ModelCluster:
-    """One topic and the table of its producers."""
+    """One topic and the table of its producers, and keys."""
 
     def __init__(self, generator):
         self.partitions = [[], [], [], []]
@@ -53,6 +56,11 @@ class ModelCluster:
         self.hashes = defaultdict(lambda: generator.getrandbits(32))
         # For each value, when it was stored, and how often the table had been emptied by then.
         self.copies = defaultdict(list)
+        self.entries = {}
+        # The version that each transaction has got, by its key and its bytes.
+        self.markers = {}
+        # For each value of a key, the versions with which it was written.
+        self.versions = defaultdict(list)
         self._epoch = 0
         self._orders = itertools.count()
 
@@ -90,6 +98,20 @@ class ModelCluster:
             return {**refusal, "partial": True, "places": places}
         return refusal or places
 
+    def transact(self, idempotency_key, transaction):
+        marker = (idempotency_key, json.dumps(transaction))
+        if marker in self.markers:
+            return {"duplicate": True, "version": self.markers[marker]}
+        if any((one["key"] in self.entries) != one["exists"] for one in transaction.get("if", [])):
+            return {"status": 412, "code": "condition_failed"}
+        version = self.markers[marker] = len(self.markers) + 1
+        for key, value in transaction.get("set", {}).items():
+            self.entries[key] = {"key": key, "value": value, "version": version}
+            self.versions[value].append(version)
+        for key in transaction.get("delete", []):
+            self.entries.pop(key, None)
+        return {"duplicate": False, "version": version}
+
     def _apply(self, partition, producer, sequence, values):
         known = self.table.get((partition, producer), [])
         if known and sequence <= known[-1][0]:
@@ -125,6 +147,18 @@ class ModelResponse:
 
     def close(self):
         self._request.is_open = False
+
+
+def calls_in(path, query, request):
+    """The keys of a read, or the transactions of a request."""
+    content = request.body and json.loads(request.body)
+    if path == "/keys":
+        return content or [query["key"]]
+    if path != "/txn":
+        return None
+    if "each" in query:
+        return content
+    return [{"idempotency_key": request.headers["Idempotency-Key"], "transaction": content}]
 
 
 async def receive(mailbox, deadline):
@@ -208,7 +242,8 @@ class World(TaskRuntime):
 
     async def open(self, url, request, deadline):
         server, parts = self.servers[url], urlsplit(request.path)
-        query = dict(parse_qsl(parts.query))
+        query = dict(parse_qsl(parts.query, keep_blank_values=True))
+        calls = calls_in(parts.path, query, request)
         sent = SimpleNamespace(
             server=server,
             at=self.now,
@@ -222,7 +257,8 @@ class World(TaskRuntime):
             wait=0,
             response_headers={},
             released_take=json.loads(request.body).get("take") if parts.path.endswith("/release") else None,
-            is_leaderless=self.leaderless and self.leaderless in f"{request.path} {request.body}",
+            is_leaderless=all(map(self._is_leaderless, calls or [f"{request.path} {request.body}"])),
+            calls=calls,
             process=self.process,
             route=parts.path.split("/")[-1],
             lane=query.get("lane"),
@@ -281,6 +317,8 @@ class World(TaskRuntime):
     def _apply(self, request):
         if request.route == "readyz":
             return {"status": self.ready_status or (503 if self.leaderless else 200)}
+        if request.calls:
+            return self._serve_calls(request)
         if request.messages is None:
             route = self.routes.get(request.route, [None])
             return route(request) if callable(route) else route
@@ -291,6 +329,37 @@ class World(TaskRuntime):
         if self.strikes("eviction"):
             self.cluster.forget()
         return self.cluster.publish(request.lane, request.number, request.key, request.messages, self.strikes("growth"))
+
+    def _is_leaderless(self, call):
+        return bool(self.leaderless) and self.leaderless in str(call)
+
+    def _serve_calls(self, request):
+        """A route stands for the response to each call."""
+        is_read, is_shared = request.route == "keys", "each" in request.query
+
+        def serve(call):
+            return self.cluster.entries.get(call) if is_read else self.cluster.transact(**call)
+
+        def serve_shared(call):
+            if is_read and self.strikes("large_values"):
+                return {"status": 413, "code": "too_large"}
+            if not self._is_leaderless(call):
+                if not self.strikes("slow_shard"):
+                    return serve(call)
+                asyncio.get_running_loop().call_later(self.random.choice([0.001, 0.5, 40]), serve, call)
+            request.wait = SHARD_PATIENCE
+            return {"status": 504, "code": "outcome_unknown"}
+
+        if is_shared and not is_read and self.strikes("old_server"):
+            return {"status": 400, "code": "bad_request"}
+        if route := self.routes.get(request.route):
+            content = route(request) if callable(route) else route
+            if not is_shared or "status" in content:
+                return content
+            return [content[0] if is_read else content] * len(request.calls)
+        if is_shared:
+            return list(map(serve_shared, request.calls))
+        return list(map(serve, request.calls)) if is_read else serve(request.calls[0])
 
     def _pass_time(self, timeout):
         assert timeout is not None and self.now < 7200, "the scenario never ends"

@@ -125,8 +125,8 @@ class AsyncioTests(unittest.TestCase):
         world.requests[0].server.state = "hung"
         await asyncio.gather(*(client.get("k") if i % 2 else client.publish("t", i) for i in range(300)))
         self.assertAlmostEqual(world.now, 3.25, delta=0.25)
-        # Beside the calls, it has had one batch, the request for the slots, and perhaps a probe.
-        self.assertIn(world.requests[0].server.open_max, (34, 35))
+        # It has had the gets in up to four requests, one batch of messages, and perhaps a probe.
+        self.assertLessEqual(world.requests[0].server.open_max, 6)
 
     @scenario()
     async def test_a_slow_request_stays_at_a_server_that_answers_others(self, world, client):
@@ -192,13 +192,14 @@ class AsyncioTests(unittest.TestCase):
             self.assertLess(world.now - start, 0.6)
             await asyncio.sleep(4)
         self.assertEqual(set(map(type, await failing)), {ChorusError})
-        self.assertLess(world.now, TIMEOUT + 0.1)
+        # The response to a batch for both shards is progress for those behind it.
+        self.assertLess(world.now, TIMEOUT + 0.5)
 
     @scenario()
     async def test_many_shards_that_are_down_share_the_connections_and_their_calls_outlast_that(self, world, client):
         world.routes = {"slots": [slot % 64 for slot in range(1024)]}
-        world.leaderless = "key="
-        calls = asyncio.gather(*(client.get(str(i)) for i in range(3000)))
+        world.leaderless = "item"
+        calls = asyncio.gather(*(client.get(f"item {i}") for i in range(3000)))
         await asyncio.sleep(15)
         self.assertLessEqual(max(server.open_max for server in world.servers.values()), 200)
         world.leaderless = None
@@ -280,9 +281,11 @@ class AsyncioTests(unittest.TestCase):
         self.assertEqual(list(world.cluster.copies), ["a", "c"])
         for server in world.servers.values():
             server.state = "hung"
-        calls = [*(client.set("k", 1) for _ in range(500)), *(client.publish(f"t{i}", 1) for i in range(500))]
+        calls = [client.set("k", "".ljust(8000)) for _ in range(500)]
+        calls += [client.publish(f"t{i}", 1) for i in range(500)]
         errors = await asyncio.gather(*calls, return_exceptions=True)
-        self.assertEqual([errors[i].maybe_applied for i in (0, 499, 999)], [True, False, False])
+        self.assertEqual([errors[i].maybe_applied for i in (0, 999)], [True, False])
+        self.assertLess(sum(error.maybe_applied for error in errors[:500]), 250)
         self.assertLess(world.now, TIMEOUT + 0.1)
 
     @scenario(timeout=1)
@@ -295,12 +298,12 @@ class AsyncioTests(unittest.TestCase):
         world.routes = {"take": {"messages": [job]}, "messages": f"id: 1\ndata: {json.dumps(job)}\n\n".encode()}
         world.latency, stop = 0.1, asyncio.Event()
         publishes = [client.publish("t", str(i).ljust(200_000), key="k") for i in range(30)]
-        burst = asyncio.gather(*(client.set("k", 1) for _ in range(2000)), *publishes)
+        burst = asyncio.gather(*(client.set("k", "".ljust(15_000)) for _ in range(2000)), *publishes)
         await asyncio.sleep(0.001)
         await anext(client.subscribe("t"))
         # A blocking handler cannot wait in simulated time.
         await client.work("t", "c", handler if self.is_async else lambda *_: stop.set(), lease=0.6, stop=stop)
-        self.assertLess(world.now, 1.5)
+        self.assertLess(world.now, 1 + 4 * 1.5 * world.latency)
         self.assertIn("extend" if self.is_async else "ack", [request.route for request in world.requests])
         await burst
 
@@ -348,10 +351,10 @@ class LeaseTests(unittest.TestCase):
         job = {"partition": 0, "time": "2030-01-01T00:00:00Z", "attempt": 1}
         jobs = [{**job, "offset": offset, "receipt": str(offset)} for offset in range(200)]
         world.routes = {"slots": [slot % 64 for slot in range(1024)], "take": {"messages": jobs}}
-        world.leaderless = "key="
-        stalled = asyncio.gather(*(client.get("k") for _ in range(40)))
+        world.leaderless = "item"
+        stalled = asyncio.gather(*(client.get("item") for _ in range(5000)))
         await asyncio.sleep(0.5)
-        burst = asyncio.gather(*(client.get(f"{{{i // 40}}}") for i in range(3000)))
+        burst = asyncio.gather(*(client.get(f"item {{{i // 40}}}") for i in range(3000)))
         await asyncio.sleep(0.001)
         self.assertLessEqual(max(server.open_max for server in world.servers.values()), 256)
         stop = asyncio.Event()

@@ -10,7 +10,7 @@ from pathlib import Path
 
 
 class MutantTests(unittest.TestCase):
-    def hunt(self, file, old, new, tests, failure, clients=("AsyncioTests",)):
+    def hunt(self, file, old, new, tests, failure, clients=("test_link.AsyncioTests",)):
         with tempfile.TemporaryDirectory() as copy:
             for part in ("chorus_client", "tests"):
                 shutil.copytree(Path(__file__).parent.parent / part, Path(copy, part))
@@ -21,7 +21,7 @@ class MutantTests(unittest.TestCase):
             # The usual seeds are too few for the rarer bugs. The run ends at its first failure.
             environment["CHORUS_SEEDS"] = "100"
             for client in clients:
-                command = [sys.executable, "-m", "unittest", "--failfast", "-k", tests, f"tests.test_link.{client}"]
+                command = [sys.executable, "-m", "unittest", "--failfast", "-k", tests, f"tests.{client}"]
                 run = subprocess.run(command, cwd=copy, env=environment, capture_output=True, text=True, check=False)
                 self.assertRegex(run.stderr, f"AssertionError: ({failure})")
 
@@ -37,7 +37,7 @@ class MutantTests(unittest.TestCase):
     def test_the_model_finds_that_a_call_expires_alone_while_its_batch_is_repeated(self):
         failure = "a reported failure is final|maybe_applied says"
         # Only here do the two clients differ: with threads, a caller sends the batch.
-        clients = ("AsyncioTests", "ThreadTests")
+        clients = ("test_link.AsyncioTests", "test_link.ThreadTests")
         self.hunt("_lanes.py", "if not left and call.is_sent:", "if False:", "dead_is_found", failure, clients)
 
     def test_the_model_finds_that_timeouts_follow_the_wall_clock(self):
@@ -46,3 +46,16 @@ class MutantTests(unittest.TestCase):
 
     def test_the_model_finds_that_a_write_is_repeated_after_a_sleep(self):
         self.hunt("_retries.py", "now_with_sleep if self._is_write else now", "now", "wall_clock", "no copy is sent")
+
+    def hunt_in_batches(self, file, old, new, failure):
+        self.hunt(file, old, new, "true_outcome", failure, ("test_keys.AsyncioTests", "test_keys.ThreadTests"))
+
+    def test_the_model_finds_that_a_transaction_has_another_key_when_it_goes_on_alone(self):
+        self.hunt_in_batches("_shared_calls.py", 'Key": key}', 'Key": random_name()}', "nothing doubles")
+
+    def test_the_model_finds_that_a_transaction_forgets_that_its_batch_may_have_arrived(self):
+        self.hunt_in_batches("_retries.py", "= self._may_have_arrived, ", "= False, ", "a clear failure is not stored")
+
+    def test_the_model_finds_that_a_call_takes_the_result_of_another(self):
+        old, new = "zip(calls, results,", "zip(calls, reversed(results),"
+        self.hunt_in_batches("_shared_calls.py", old, new, "a read |a write is applied|a sound call")

@@ -169,6 +169,27 @@ public sealed class ConsumerRoleTests(GuardedServer server)
         await TextOfAsync(server["limited-writer"].SendAsync("POST", "/txn", body));
     }
 
+    [Fact]
+    public async Task With_each_a_key_outside_the_prefixes_is_refused_alone()
+    {
+        const string Writes = """
+            [{"idempotency_key": "k", "transaction": {"set": {"other/each": "1"}}},
+             {"idempotency_key": "k", "transaction": {"if": [{"key": "other/each", "exists": false}]}},
+             {"idempotency_key": "k", "transaction": {"set": {"own/each": "1"}}}]
+            """;
+        const string Keys = """["other/each", "own/each"]""";
+        using HttpResponseMessage refused = await server["limited-consumer"].SendAsync("POST", "/txn?each", Writes);
+        string written = await TextOfAsync(server["limited-writer"].SendAsync("POST", "/txn?each", Writes));
+        string read = await TextOfAsync(server["limited-consumer"].SendAsync("POST", "/keys?details&each", Keys));
+
+        Assert.Equal(HttpStatusCode.Forbidden, refused.StatusCode);
+        Assert.Equal(["forbidden", "forbidden", ""], OutcomesIn(written));
+        Assert.Equal(["forbidden", "1"], OutcomesIn(read));
+
+        static IEnumerable<string> OutcomesIn(string json) =>
+            JsonNode.Parse(json)!.AsArray().Select(one => $"{one!["code"] ?? one["value"]}");
+    }
+
     private static async Task<string> TextOfAsync(Task<HttpResponseMessage> request)
     {
         using HttpResponseMessage response = await request;

@@ -115,18 +115,84 @@ public sealed class TransactionRouteTests(DoorServers servers)
     }
 
     [Fact]
+    public async Task With_each_every_transaction_has_its_own_outcome_and_version()
+    {
+        string[] transactions =
+        [
+            """{"set": {"NAME/a": "1"}}""",
+            """{"if": [{"key": "NAME", "exists": true}], "set": {"NAME/b": "1"}}""",
+            """{"when": []}""",
+            $$"""{"set": {"NAME/c": "{{new string('x', 4_500_000)}}"} }""",
+            """{"publish": [{"topic": "NAME", "value": "1"}]}""",
+            """{"set": {"NAME/d": "1"}}""",
+        ];
+
+        JsonArray results = (await PostAsync(Each(transactions), path: "txn?each")).AsArray();
+
+        Assert.Equal(
+            ["", "condition_failed", "bad_request", "too_large", "", ""], results.Select(one => $"{one!["code"]}"));
+        JsonNode entries = await GetAsync("keys?details&each&key=NAME/a&key=NAME/b&key=&key=NAME/d");
+        Assert.Equal(((long)results[0]!["version"]!, null), ((long)entries[0]!["version"]!, entries[1]));
+        Assert.Equal("bad_request", $"{entries[2]!["code"]}");
+        Assert.Equal((long)results[5]!["version"]!, (long)entries[3]!["version"]!);
+        Assert.NotEqual((long)entries[0]!["version"]!, (long)entries[3]!["version"]!);
+    }
+
+    [Fact]
+    public async Task A_repeat_is_recognized_with_and_without_each()
+    {
+        const string First = """{"set": {"NAME": "1"}}""";
+        const string Second = """{"set": {"NAME": "2"}}""";
+        await PostAsync(First, key: "same");
+
+        JsonArray results = (await PostAsync(Each(First, Second), path: "txn?each")).AsArray();
+
+        Assert.Equal([true, false], results.Select(result => (bool)result!["duplicate"]!));
+        Assert.True((bool)(await PostAsync(Second, key: "same"))["duplicate"]!);
+    }
+
+    [Fact]
+    public async Task With_each_the_form_of_the_request_is_checked()
+    {
+        const string Delete = """{"delete": ["NAME"]}""";
+        foreach (string body in (string[])[Delete, "[]", Each([.. Enumerable.Repeat(Delete, 129)])])
+            Assert.Contains("1 to 128", $"{await PostAsync(body, 400, path: "txn?each")}");
+        Assert.Contains("in place of the header", $"{await PostAsync(Each(Delete), 400, "k", "txn?each")}");
+        JsonNode results = await PostAsync($$"""[{"transaction": {{Delete}} }, 7]""", path: "txn?each");
+        Assert.All(results.AsArray(), result => Assert.Contains("idempotency_key", $"{result!["detail"]}"));
+        Assert.Contains("needs details", $"{await PostAsync("""["NAME"]""", 400, path: "keys?each")}");
+    }
+
+    [Fact]
+    public async Task With_each_a_read_of_large_values_is_refused_in_the_place_of_each_key()
+    {
+        await PostAsync($$"""{"set": {"NAME": "{{new string('x', 300_000)}}"} }""");
+
+        JsonNode results = await GetAsync("keys?details&each&key=NAME&key=NAME");
+
+        Assert.Equal(["too_large", "too_large"], results.AsArray().Select(result => $"{result!["code"]}"));
+        Assert.Equal(300_000, $"{(await GetAsync("keys?details&each&key=NAME"))[0]!["value"]}".Length);
+    }
+
+    [Fact]
     public void A_marker_is_in_the_slot_of_its_transaction()
     {
         foreach (byte[] name in Enumerable.Range(0, 5_000).Select(i => Encoding.ASCII.GetBytes($"}}k{i}")))
             Assert.Equal(ShardSlots.Of(name), ShardSlots.Of(TransactionMarker.Of("hash", name).Key.Span));
     }
 
+    private static string Each(params string[] transactions)
+    {
+        static string ItemOf(string one) => $$"""{"idempotency_key": "same", "transaction": {{one}} }""";
+        return $"[{string.Join(',', transactions.Select(ItemOf))}]";
+    }
+
     private async Task<JsonNode> GetAsync(string path) =>
         JsonNode.Parse(await _http.GetStringAsync(path.Replace("NAME", _name)))!;
 
-    private async Task<JsonNode> PostAsync(string body, int status = 200, string? key = null)
+    private async Task<JsonNode> PostAsync(string body, int status = 200, string? key = null, string path = "txn")
     {
-        using var request = new HttpRequestMessage(HttpMethod.Post, "txn");
+        using var request = new HttpRequestMessage(HttpMethod.Post, path);
         request.Content = new StringContent(body.Replace("NAME", _name));
         if (key is not null)
             request.Headers.Add("Idempotency-Key", key);

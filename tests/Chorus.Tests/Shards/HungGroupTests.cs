@@ -42,7 +42,7 @@ public sealed class HungGroupTests
         }
     }
 
-    private static async Task SilenceAsync(ChorusClient client, string address)
+    internal static async Task SilenceAsync(ChorusClient client, string address)
     {
         Member member = (await client.StatusAsync(address))!.Members[0].Member;
         var faults = new Faults

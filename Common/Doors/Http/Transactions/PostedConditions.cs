@@ -14,6 +14,7 @@ internal static class PostedConditions
     private const string Rule = "each condition must have a key, and exactly one of exists, value and version";
 
     /// <summary>Puts a check for each condition before the writes, if the caller may use its key.</summary>
+    /// <remarks>It is done with the context before it first waits.</remarks>
     public static async Task<KeyEdit[]> PrependAsync(
         HttpContext context, KvClient store, JsonFields fields, KeyEdit[] writes)
     {
@@ -24,8 +25,10 @@ internal static class PostedConditions
                 throw JsonFields.Invalid($"a request can have up to {KvEditView.StepsMax} conditions and writes");
             KeyEdit check = CheckOf(item);
             DataGuard.Permit(context, check.Key.Span);
-            checks.Add(await ResolveHashAsync(store, check).ConfigureAwait(false));
+            checks.Add(check);
         }
+        for (int i = 0; i < checks.Count; i++)
+            checks[i] = await ResolveHashAsync(store, checks[i]).ConfigureAwait(false);
         return [.. checks, .. writes];
     }
 

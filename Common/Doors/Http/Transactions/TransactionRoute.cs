@@ -1,4 +1,6 @@
+using System.Runtime.InteropServices;
 using System.Text;
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
@@ -8,26 +10,31 @@ using Microsoft.AspNetCore.Http;
 
 namespace Chorus.Doors;
 
-/// <summary><c>POST /txn</c>: conditions, keys, messages and timers in one record.</summary>
+/// <summary>
+/// <c>POST /txn</c>: conditions, keys, messages and timers in one record. With <c>?each</c>, several such transactions.
+/// </summary>
 internal sealed class TransactionRoute(KvClient store, TopicRequests requests, BodyBudget budget)
 {
+    private const int TransactionsMax = 128;
+
     public async Task AnswerAsync(HttpContext context)
     {
         HttpRequest request = context.Request;
-        if (request.Query.Keys.Any(name => name != "_"))
-            throw JsonFields.Invalid("this request has no parameters; put its fields into the body");
+        if (request.Query.Keys.Any(name => name is not ("_" or "each")))
+            throw JsonFields.Invalid("this request has no parameter but each; put its fields into the body");
         if (request.Headers.IfMatch.Count + request.Headers.IfNoneMatch.Count > 0)
             throw JsonFields.Invalid("a transaction takes no conditions in headers; put them into its field if");
         byte[] body = await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false);
-        var fields = new JsonFields(JsonFields.Parse(body), PostedEffects.Fields);
-        TopicStep[] steps = PostedEffects.PublishesOf(context, fields);
-        KeyEdit[] writes = PostedEffects.EditsOf(context, fields);
-        KeyEdit[] edits = await PostedConditions.PrependAsync(context, store, fields, writes).ConfigureAwait(false);
-        if (edits.Length + steps.Length == 0)
-            throw JsonFields.Invalid("the transaction is empty; give it set, delete, publish or cancel");
-        JsonObject response = IdempotencyKey.Of(context) is { } key
-            ? await ApplyOnceAsync(edits, steps, key.HashWith(body)).ConfigureAwait(false)
-            : await ApplyAsync(edits, steps).ConfigureAwait(false);
+        JsonElement json = JsonFields.Parse(body);
+        IdempotencyKey? key = IdempotencyKey.Of(context);
+        if (request.IsOn("each"))
+        {
+            if (key is not null)
+                throw JsonFields.Invalid("with each, give every transaction an idempotency_key in place of the header");
+            await AnswerEachAsync(context, json).ConfigureAwait(false);
+            return;
+        }
+        JsonObject response = await RunAsync(context, json, key?.HashWith(body)).ConfigureAwait(false);
         await TopicRoutes.RespondAsync(context, budget, response).ConfigureAwait(false);
     }
 
@@ -41,6 +48,51 @@ internal sealed class TransactionRoute(KvClient store, TopicRequests requests, B
     private static bool OnlyRemoves(KeyEdit[] edits, TopicStep[] steps) =>
         edits.All(edit => edit.Edit is KvEdit.Delete or KvEdit.Check)
         && steps.All(step => step.Kind == TopicStep.Types.Kind.Cancel);
+
+    private async Task AnswerEachAsync(HttpContext context, JsonElement items)
+    {
+        if (items.ValueKind != JsonValueKind.Array || items.GetArrayLength() is 0 or > TransactionsMax)
+            throw JsonFields.Invalid($"with each, the body must be an array of 1 to {TransactionsMax} items");
+        Task<JsonObject>[] runs = [.. items.EnumerateArray().Select(item => RunItemAsync(context, item))];
+        Problem?[] problems = await SeparateOutcomes.WaitAsync(runs, store.Routed.IsSharded).ConfigureAwait(false);
+        byte[] body = KeyJson.Make(json =>
+        {
+            json.WriteStartArray();
+            foreach ((Task<JsonObject> run, Problem? problem) in runs.Zip(problems))
+            {
+                if (problem is null)
+                    run.Result.WriteTo(json);
+                else
+                    SeparateOutcomes.Write(json, problem);
+            }
+            json.WriteEndArray();
+        });
+        await Json.SendAsync(context, Json.EscapeFor(context.Request, body)).ConfigureAwait(false);
+    }
+
+    // It has the marker that it would have in a request of its own, so a client can repeat it in either form.
+    private async Task<JsonObject> RunItemAsync(HttpContext context, JsonElement item)
+    {
+        var fields = new JsonFields(item, "idempotency_key", "transaction");
+        var key = IdempotencyKey.Of(context, "idempotency_key", fields.Text("idempotency_key"));
+        JsonElement json = fields["transaction"] ?? throw JsonFields.Invalid("each item needs the field transaction");
+        string hash = key.HashWith(JsonMarshal.GetRawUtf8Value(json).ToArray());
+        return await RunAsync(context, json, hash).ConfigureAwait(false);
+    }
+
+    // This is done with the context before it first waits, because an item may outlive its request.
+    private async Task<JsonObject> RunAsync(HttpContext context, JsonElement json, string? hash)
+    {
+        var fields = new JsonFields(json, PostedEffects.Fields);
+        TopicStep[] steps = PostedEffects.PublishesOf(context, fields);
+        KeyEdit[] writes = PostedEffects.EditsOf(context, fields);
+        KeyEdit[] edits = await PostedConditions.PrependAsync(context, store, fields, writes).ConfigureAwait(false);
+        if (edits.Length + steps.Length == 0)
+            throw JsonFields.Invalid("the transaction is empty; give it set, delete, publish or cancel");
+        return hash is null
+            ? await ApplyAsync(edits, steps).ConfigureAwait(false)
+            : await ApplyOnceAsync(edits, steps, hash).ConfigureAwait(false);
+    }
 
     private async Task<JsonObject> ApplyOnceAsync(KeyEdit[] edits, TopicStep[] steps, string hash)
     {
