@@ -35,9 +35,11 @@ internal sealed class ImportWriter
         if (_firstFailure is not null)
             await FinishAsync().ConfigureAwait(false);
         string key = ByteText.Decode(edit.Key.Span);
-        var write = new Write(line, edit.Key);
-        write.Request = SendAsync(write, edit, _window.LastOf(key));
-        _window.Add(write, write.Request, edit.Key.Length + edit.Value.Length, key);
+        KeyWrites? earlier = _window.LastOf(key)?.Group;
+        Write write = earlier?.TryAdd(edit) is { } number
+            ? new Write(line, edit.Key, earlier, number)
+            : new Write(line, edit.Key, new KeyWrites(_cluster, edit, earlier), Number: 0);
+        _window.Add(write, write.Group.Request, KeyWrites.LengthOf(edit), key);
     }
 
     /// <summary>Waits for all writes.</summary>
@@ -55,24 +57,9 @@ internal sealed class ImportWriter
             error.Cure);
     }
 
-    private async Task SendAsync(Write write, KeyEdit edit, Write? earlier)
-    {
-        if (earlier is not null)
-        {
-            await earlier.Request.ConfigureAwait(false);
-            // The import ends there. A write whose outcome is unknown could also still replace this one.
-            if (earlier.Result is not { IsSuccess: true })
-                return;
-        }
-        // A plain set works with every store and version.
-        write.Result = await (edit is { Flags: 0, Expires: null, Lifetime: null }
-            ? _cluster.SetAsync(edit.Key, edit.Value)
-            : _cluster.EditAsync(edit)).ConfigureAwait(false);
-    }
-
     private async ValueTask CountAsync(Write write)
     {
-        await write.Request.ConfigureAwait(false);
+        await write.Group.Request.ConfigureAwait(false);
         if (write.Result is not { } result)
             return;
         _lastLine = write.Line;
@@ -82,11 +69,9 @@ internal sealed class ImportWriter
             _firstFailure = write;
     }
 
-    private sealed record Write(long Line, ReadOnlyMemory<byte> Key)
+    private sealed record Write(long Line, ReadOnlyMemory<byte> Key, KeyWrites Group, int Number)
     {
-        public Task Request { get; set; } = Task.CompletedTask;
-
         /// <summary>Null if it was not sent.</summary>
-        public ClientResult? Result { get; set; }
+        public ClientResult? Result => Group.ResultOf(Number);
     }
 }

@@ -57,6 +57,12 @@ public readonly record struct ClientResult(
     /// <summary>Whether the caller was refused, and not its request: by a handshake, or for its role.</summary>
     internal bool IsDenied => IsKeyFault || (!IsAnswer && Payload.Span.SequenceEqual(RefusalReason.Denied));
 
+    /// <summary>
+    /// Whether the store has refused the request for what it contains, and has done nothing. If that joined several
+    /// operations, some may succeed alone. Any other failure holds for each of them.
+    /// </summary>
+    internal bool IsRefused => Code is Code.Refused or Code.BadRequest or Code.TooLarge;
+
     /// <summary>The payload as UTF-8 text.</summary>
     public string Text => Encoding.UTF8.GetString(Payload.Span);
 

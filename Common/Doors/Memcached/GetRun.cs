@@ -35,7 +35,7 @@ internal sealed class GetRun(MemcachedSession session) : IRequestRun
         }
         catch (ClientException failure)
         {
-            if (Pipeline.IsRefusal(failure.Result))
+            if (failure.Result.IsRefused)
                 return false;
             _requests.ForEach(_ => session.AnswerFailure(failure.Result, isQuiet: false));
             return true;

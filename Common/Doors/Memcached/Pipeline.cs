@@ -1,4 +1,3 @@
-using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Doors;
@@ -43,13 +42,6 @@ internal sealed class Pipeline(MemcachedSession session)
         await connection.SkipAsync(bytes).ConfigureAwait(false);
         return true;
     }
-
-    /// <summary>
-    /// Whether the store has refused a run for what it contains, and has done nothing. Its requests may then succeed
-    /// alone. Any other failure holds for each of them.
-    /// </summary>
-    public static bool IsRefusal(in ClientResult result) =>
-        result.Code is Code.Refused or Code.BadRequest or Code.TooLarge;
 
     private (int Requests, int Bytes) Gather(IRequestRun run, Words words)
     {

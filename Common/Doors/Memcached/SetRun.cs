@@ -39,7 +39,7 @@ internal sealed class SetRun(MemcachedSession session) : IRequestRun
         KvCommand command = KeyEdit.ToCommand(_edits);
         command.Joined = true;
         ClientResult result = await session.Store.Routed.WriteAsync(command.ToByteArray()).ConfigureAwait(false);
-        if (Pipeline.IsRefusal(result))
+        if (result.IsRefused)
             return false;
         Interlocked.Add(ref session.Counters.Sets, _edits.Count);
         foreach (bool isQuiet in _isQuiet)

@@ -61,6 +61,46 @@ public sealed class PipedLineTests(PipedLineTests.Server server) : IClassFixture
     }
 
     [Fact]
+    public void The_entries_that_wait_for_a_key_share_a_write_and_all_stay_in_its_history()
+    {
+        int writes = 0;
+        using ProgramRun program = Through(send => Reversed(
+            (isWrite, command) =>
+            {
+                Interlocked.Increment(ref writes);
+                return send(isWrite, command);
+            },
+            count: 2));
+        // The last line has another key, and lets the first write go on.
+        string dump = LinesOf(201, i => $$"""{"key":"often/{{i / 200}}","value":"{{i}}"}""");
+
+        Assert.Equal(0, Run(program, dump, "import"));
+
+        Assert.Equal(("201 keys set\n", 4), (program.Out, writes));
+        Assert.Equal(
+            Enumerable.Range(0, 200).Select(i => $"{i}"),
+            Store.Run("watch", "often/0", "-exact", "-from", "1", "-to", "0s", "-o", "json")
+                .Split('\n', StringSplitOptions.RemoveEmptyEntries)
+                .Select(line => $"{JsonNode.Parse(line)!["value"]}"));
+        Assert.Equal("199\n", Store.Run("get", "often/0", "-at", "0s"));
+    }
+
+    [Fact]
+    public void An_import_sets_the_entries_of_a_key_up_to_the_one_that_is_refused()
+    {
+        static bool IsBad(ReadOnlyMemory<byte> command) => command.Span.IndexOf("BAD"u8) >= 0;
+        var refusal = new ClientResult(Code.TooLarge, default, 0, "too large", "");
+        using ProgramRun program = Through(send => Reversed(
+            (isWrite, command) => IsBad(command) ? new(refusal) : send(isWrite, command), count: 2));
+        string dump = LinesOf(6, i => $$"""{"key":"partly/{{i / 5}}","value":"{{(i == 3 ? "BAD" : i)}}"}""");
+
+        Assert.NotEqual(0, Run(program, dump, "import"));
+
+        Assert.Contains("line 4, key 'partly/0'", program.Error, StringComparison.Ordinal);
+        Assert.Equal("2\n", Store.Run("get", "partly/0"));
+    }
+
+    [Fact]
     public void An_import_does_not_write_a_key_again_after_an_unknown_outcome()
     {
         using var program = new ProgramRun
