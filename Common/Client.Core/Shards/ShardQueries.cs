@@ -1,3 +1,4 @@
+using System.Buffers;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
 
@@ -27,10 +28,13 @@ internal sealed class ShardQueries(IShardNetwork network, ShardRoutes routes)
 
     private static int Compare(ByteString one, ByteString other) => one.Span.SequenceCompareTo(other.Span);
 
-    private static bool Covers(KvEntries page, int slot) =>
-        page.Slots.Length > slot / 8 && (page.Slots[slot / 8] >> (slot % 8) & 1) != 0;
+    private static ClientResult Answer(ReadOnlyMemory<byte> entries) => new(Code.Ok, entries, 0, "", "");
 
-    private static ClientResult Answer(KvEntries entries) => new(Code.Ok, entries.ToByteArray(), 0, "", "");
+    private static ClientResult Page(ArrayBufferWriter<byte> entries, ReadOnlySpan<byte> nextAfter, int rounds)
+    {
+        new KvEntries { NextAfter = ByteString.CopyFrom(nextAfter) }.WriteTo(entries);
+        return Answer(entries.WrittenMemory) with { IsPieced = rounds > 1 };
+    }
 
     private async ValueTask<ClientResult> ListAsync(KvCommand query, ShardLayout layout, ShardCall call)
     {
@@ -38,66 +42,84 @@ internal sealed class ShardQueries(IShardNetwork network, ShardRoutes routes)
         ShardGroup[] groups = [.. slots.Select(slot => routes[slot]!.Group).DistinctBy(group => group.ClusterId)];
         int limit = Limit(query.Limit, KvListing.EntriesDefault, KvListing.EntriesMax);
         int bytesMax = Limit(query.BytesMax, KvListing.BytesMax, KvListing.BytesMax);
-        var merged = new KvEntries();
+        var merged = new ArrayBufferWriter<byte>();
+        ReadOnlyMemory<byte> lastKey = default;
+        int count = 0;
         long bytes = 0;
         int rounds = 0;
         do
         {
             rounds++;
             // Keys are spread evenly, so a little more than its share from each group usually fills the page.
-            int wanted = limit - merged.Entries.Count;
+            int wanted = limit - count;
             query.Limit = (uint)Math.Min(wanted, (wanted / groups.Length * 9 / 8) + 16);
             query.BytesMax = (uint)Math.Max(1, (bytesMax - bytes) / groups.Length);
-            (KvEntries? round, ClientResult failure) =
+            (List<ListedPage>? pages, ClientResult failure) =
                 await ListOnceAsync(query, slots, groups, layout, call).ConfigureAwait(false);
-            if (round is null)
+            if (pages is null)
                 return failure;
-            foreach (KvEntry entry in round.Entries)
+            // Beyond the end of the shortest page, keys of its group are missing.
+            query.After = pages.Select(page => page.NextAfter).Where(next => !next.IsEmpty)
+                .Min(Comparer<ByteString>.Create(Compare)) ?? ByteString.Empty;
+            // Growing by doubling would allocate twice the page.
+            merged.GetSpan(pages.Sum(page => page.Length));
+            foreach (ListedPage page in InOrder(pages, query.After))
             {
-                bytes += entry.Key.Length + entry.Value.Length;
-                if (merged.Entries.Count == limit || (merged.Entries.Count > 0 && bytes > bytesMax))
-                {
-                    merged.NextAfter = merged.Entries[^1].Key;
-                    return Answer(merged) with { IsPieced = rounds > 1 };
-                }
-                merged.Entries.Add(entry);
+                bytes += page.Key.Length + page.ValueBytes;
+                if (count == limit || (count > 0 && bytes > bytesMax))
+                    return Page(merged, lastKey.Span, rounds);
+                merged.Write(page.Entry.Span);
+                lastKey = page.Key;
+                count++;
             }
-            merged.NextAfter = query.After = round.NextAfter;
         }
-        while (!query.After.IsEmpty && merged.Entries.Count is > 0 and var count && count < limit
-            && bytes < bytesMax / 2);
-        return Answer(merged) with { IsPieced = rounds > 1 };
+        while (!query.After.IsEmpty && count > 0 && count < limit && bytes < bytesMax / 2);
+        return Page(merged, query.After.Span, rounds);
     }
 
-    private async ValueTask<(KvEntries?, ClientResult)> ListOnceAsync(
+    private async ValueTask<(List<ListedPage>?, ClientResult)> ListOnceAsync(
         KvCommand query, int[] slots, ShardGroup[] groups, ShardLayout layout, ShardCall call)
     {
-        (List<KvEntries>? pages, ClientResult failure) =
-            await AskAllAsync(groups.Select(group => (group, query)), call).ConfigureAwait(false);
+        (List<ListedPage>? pages, ClientResult failure) = await AskAllAsync(
+            groups.Select(group => (group, query)), page => new ListedPage(page), call).ConfigureAwait(false);
         // The target of a move serves before the map says so, and the home may be down.
         if (pages is not null && !AreComplete(pages, slots) && layout.Map.Move is { } move)
         {
-            (List<KvEntries>? more, failure) =
-                await AskAllAsync([(layout.Group(move.Target), query)], call).ConfigureAwait(false);
+            (List<ListedPage>? more, failure) = await AskAllAsync(
+                [(layout.Group(move.Target), query)], page => new ListedPage(page), call).ConfigureAwait(false);
             pages = more is null ? null : [.. pages, .. more];
         }
-        if (pages is null || !AreComplete(pages, slots))
-            return (null, pages is null ? failure : Incomplete);
-        // Beyond the end of the shortest page, keys of its group are missing.
-        ByteString? end = pages.Select(page => page.NextAfter).Where(next => !next.IsEmpty)
-            .Min(Comparer<ByteString>.Create(Compare));
-        // A slot that moved between two responses is in both pages. Only one of them counts.
-        IEnumerable<KvEntry> entries = pages.SelectMany(page => page.Entries.Where(entry =>
-            (end is null || Compare(entry.Key, end) <= 0)
-            && ShardSlots.Of(entry.Key.Span) is var slot && ReferenceEquals(FirstWith(pages, slot), page)));
-        var round = new KvEntries { NextAfter = end ?? ByteString.Empty };
-        round.Entries.AddRange(entries.OrderBy(entry => entry.Key, Comparer<ByteString>.Create(Compare)));
-        return (round, default);
+        return pages is null || AreComplete(pages, slots) ? (pages, failure) : (null, Incomplete);
     }
 
-    private static KvEntries? FirstWith(List<KvEntries> pages, int slot) => pages.Find(page => Covers(page, slot));
+    // For each key up to the end, if there is one, yields the page that stands at that key.
+    private static IEnumerable<ListedPage> InOrder(List<ListedPage> pages, ByteString end)
+    {
+        var heads = new PriorityQueue<ListedPage, ReadOnlyMemory<byte>>(
+            Comparer<ReadOnlyMemory<byte>>.Create((one, other) => one.Span.SequenceCompareTo(other.Span)));
+        heads.EnqueueRange(pages.Where(page => page.MoveNext()).Select(page => (page, page.Key)));
+        while (heads.TryDequeue(out ListedPage? page, out ReadOnlyMemory<byte> key)
+            && (end.IsEmpty || key.Span.SequenceCompareTo(end.Span) <= 0))
+        {
+            // A slot that moved between two responses is in both pages. Only one of them counts.
+            if (FirstWith(pages, ShardSlots.Of(key.Span)) == page)
+                yield return page;
+            if (page.MoveNext())
+                heads.Enqueue(page, page.Key);
+        }
+    }
 
-    private static bool AreComplete(List<KvEntries> pages, int[] slots) =>
+    private static ListedPage? FirstWith(List<ListedPage> pages, int slot)
+    {
+        foreach (ListedPage page in pages)
+        {
+            if (page.Covers(slot))
+                return page;
+        }
+        return null;
+    }
+
+    private static bool AreComplete(List<ListedPage> pages, int[] slots) =>
         slots.All(slot => FirstWith(pages, slot) is not null);
 
     private async ValueTask<ClientResult> ReadManyAsync(KvCommand query, ShardCall call)
@@ -112,7 +134,8 @@ internal sealed class ShardQueries(IShardNetwork network, ShardRoutes routes)
         var parts = keys.Distinct().GroupBy(key => ShardSlots.Of(key.Span))
             .Select(slot => (routes[slot.Key]!.Group, Keys: slot)).GroupBy(slot => slot.Group.ClusterId)
             .Select(slots => (slots.First().Group, Part(query, [.. slots.SelectMany(slot => slot.Keys)])));
-        (List<KvEntries>? pages, ClientResult failure) = await AskAllAsync(parts, call).ConfigureAwait(false);
+        (List<KvEntries>? pages, ClientResult failure) =
+            await AskAllAsync(parts, page => KvEntries.Parser.ParseFrom(page.Span), call).ConfigureAwait(false);
         if (pages is null)
             return failure;
         Dictionary<ByteString, KvEntry> found = pages.SelectMany(page => page.Entries).ToDictionary(entry => entry.Key);
@@ -120,7 +143,7 @@ internal sealed class ShardQueries(IShardNetwork network, ShardRoutes routes)
         long bytes = all.Entries.Sum(entry => (long)entry.Key.Length + entry.Value.Length);
         int bytesMax = Limit(query.BytesMax, KvListing.BytesMax, KvListing.BytesMax);
         return all.Entries.Count <= 1 || bytes <= bytesMax
-            ? Answer(all)
+            ? Answer(all.ToByteArray())
             : new ClientResult(
                 Code.TooLarge, default, 0, $"the keys and values have {bytes} bytes and the limit is {bytesMax}",
                 "Read fewer keys");
@@ -135,15 +158,15 @@ internal sealed class ShardQueries(IShardNetwork network, ShardRoutes routes)
         BytesMax = query.BytesMax,
     };
 
-    private async ValueTask<(List<KvEntries>?, ClientResult)> AskAllAsync(
-        IEnumerable<(ShardGroup Group, KvCommand Query)> parts, ShardCall call)
+    private async ValueTask<(List<T>?, ClientResult)> AskAllAsync<T>(
+        IEnumerable<(ShardGroup Group, KvCommand Query)> parts, Func<ReadOnlyMemory<byte>, T> read, ShardCall call)
     {
         (ShardGroup Group, Task<ClientResult> Result)[] asked =
         [
             .. parts.Select(part => (part.Group, network.ReadAsync(
                 part.Group, RouteStamp.Of(part.Group).AddTo(part.Query.ToByteArray()), call).AsTask())),
         ];
-        List<KvEntries> pages = [];
+        List<T> pages = [];
         foreach ((ShardGroup group, Task<ClientResult> task) in asked)
         {
             ClientResult result = await task.ConfigureAwait(false);
@@ -153,7 +176,7 @@ internal sealed class ShardQueries(IShardNetwork network, ShardRoutes routes)
                 result = result with { Message = $"group {group.Name}: {result.Message}" };
             if (!result.IsOk)
                 return (null, result);
-            pages.Add(KvEntries.Parser.ParseFrom(result.Payload.Span));
+            pages.Add(read(result.Payload));
         }
         return (pages, default);
     }
