@@ -69,6 +69,10 @@ internal sealed class PastSearch(PastIndex index, LogExtent extent, byte[] key, 
         ? keys.MayHave(_hash) || (!query.WithoutIncrements && keys.MayHave(_incrementHash))
         : !keys.IsEmpty;
 
+    // A search for the bytes costs a fraction of parsing the command. A newer command may change any key.
+    private bool MayConcernKey(in RecordHeader header, ReadOnlySpan<byte> payload) =>
+        header.CommandVersion > CommandVersions.Newest || payload.IndexOf(key) >= 0;
+
     private void Pass(ulong passed)
     {
         if (query.NewestFirst)
@@ -105,7 +109,7 @@ internal sealed class PastSearch(PastIndex index, LogExtent extent, byte[] key, 
         {
             RecordHeader header = walk.Header;
             bool isInRange = header.Index.Value > _page.AfterIndex && header.Index.Value <= _page.LastIndex;
-            if (header.Kind == RecordKind.NoOp || (withCommands && isInRange))
+            if (header.Kind == RecordKind.NoOp || (withCommands && isInRange && MayConcernKey(header, walk.Payload)))
                 reader.Add(header, walk.Payload);
         }
     }
