@@ -26,7 +26,7 @@ def keys(survey: Survey, count: int) -> None:
         peer = survey.redis()
         survey.write("resp", map(redis_set, range(count)))
         run("redis --pipe", count, f"redis-cli -p {REDIS} --pipe <resp")
-        run("redis --scan", count, f"redis-cli -p {REDIS} --scan --count 1000", lines=count)
+        run("redis --scan", count, f"redis-cli -p {REDIS} --scan", lines=count)
         end(peer)
     cluster = survey.start()
     run("import", count, "Client import <dump", "load")

@@ -44,7 +44,7 @@ def state(survey: Survey, count: int) -> None:
     cluster = survey.start(*NO_SNAPSHOTS)
     survey.shell("Client import <dump")
     copy_out(survey, count, f"{cluster.dir}/node0/*.log")
-    with survey.measured("new Logger", count, PLAIN_COPY):
+    with survey.starting("new Logger", count, PLAIN_COPY):
         survey.add_logger()
     survey.run("Recovery from a Logger", count, f"Recovery -recov {replicas.logger_transfer()}", "Recovery")
     survey.run("Recovery -compact", count, f"Recovery -recov {replicas.logger_transfer()} -compact", "Recovery")
@@ -59,7 +59,7 @@ def state(survey: Survey, count: int) -> None:
     survey.run("Logger dump", count, "Logger dump first", "Logger verify", lines=count)
     survey.run("Logger dump -o table", count, "Logger dump first -o table", "Logger verify", lines=count)
     survey.run("Logger dump -key", count, f"Logger dump first -key {key(7)}", "Logger verify", lines=1)
-    with survey.measured("new replica", count, "Recovery"):
+    with survey.starting("new replica", count, "Recovery"):
         survey.add_replica()
     survey.remove("node1")
     survey.restart("restart after a crash", count, "redis, restart", signal.SIGKILL)
@@ -87,7 +87,7 @@ def archive(survey: Survey, count: int) -> None:
     survey.start()
     publish(survey, count)
     copy_out(survey, count, "values")
-    with survey.measured("new Logger", count, PLAIN_COPY):
+    with survey.starting("new Logger", count, PLAIN_COPY):
         survey.add_logger()
     folder = logger_folder(survey)
     survey.run("subscribe -o json", count, "Client subscribe a -stop-at-end -o json", lines=count)
@@ -95,14 +95,16 @@ def archive(survey: Survey, count: int) -> None:
     survey.run("Logger dump", count, f"Logger dump {folder}", "subscribe -o json")
     survey.run("Logger dump -key, no match", count, f"Logger dump {folder} -key other", "Logger verify")
     survey.run("salvage", count, f"Client salvage {folder} -to 8", "subscribe -o json", lines=count * 9 // 10)
-    with survey.measured("new replica", count, PLAIN_COPY):
+    with survey.starting("new replica", count, PLAIN_COPY):
         survey.add_replica()
 
 
 def bucket(survey: Survey, count: int) -> None:
     """As many keys as messages, at a Logger with a bucket and without. The bucket's own server does not count."""
     def is_uploaded() -> bool:
-        return survey.succeeds(f"Client restore {target} -data probe -id probe -to {commit}; found=$?; rm -rf probe; exit $found")
+        keys = buckets.list_keys("wide/")
+        last = max((name.rpartition("/")[2].partition("-")[0] for name in keys if "/log/" in name), default="0")
+        return int(last, 16) >= commit and any("/topics/" in name for name in keys)
 
     if not os.path.exists(buckets.WEED) or not has("curl"):
         return

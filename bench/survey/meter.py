@@ -73,7 +73,7 @@ class Survey(ExitStack):
         super().__init__()
         self.programs = programs
         self.rows: dict[str, Row] = {}
-        self.peers = harness.Cluster(f"wide-{PORT}")
+        self.peers = harness.Cluster(f"wide-clients-{PORT}")
         self.clusters: list[Replicas] = []
         self.folder = Path(self.peers.dir)
         self.variables = {**os.environ, "PATH": f"{programs}:{os.environ['PATH']}", "CHORUS_TIMEOUT": "60"}
@@ -187,6 +187,13 @@ class Survey(ExitStack):
         row.packets, row.bytes = (now - then for now, then in zip(loopback_traffic(), traffic))
         self.rows[name] = row
         print(time.strftime("%X"), name, f"{row.cost() * 1e6:.2f} µs", file=sys.stderr, flush=True)
+
+    @contextmanager
+    def starting(self, name: str, items: float, reference: str) -> Iterator[None]:
+        """For a new server that does the work of a tool: the reference counts with its client."""
+        with self.measured(name, items, reference) as row:
+            row.client = 0
+            yield
 
     def run(self, name: str, items: int, line: str, reference: str = "", lines: int = 0) -> None:
         """Measures a shell command, if its programs exist. Its output, in the file `out`, must have so many lines."""
