@@ -20,6 +20,9 @@ internal sealed class MemberSearch(ZmqContext context, HostEndpoint join, JoinRe
     private long _pauseMicros = PauseMicrosMin;
     private long _askAtMicros;
 
+    /// <summary>The node as it wants to be named.</summary>
+    public Member Member { get; } = request.Member;
+
     /// <summary>Whether it waits for a response.</summary>
     public bool IsAsking => _attempt is not null;
 
@@ -27,7 +30,7 @@ internal sealed class MemberSearch(ZmqContext context, HostEndpoint join, JoinRe
     public bool HasMetOtherCluster { get; private set; }
 
     /// <summary>One round.</summary>
-    /// <param name="isLost">Whether the known members deliver nothing.</param>
+    /// <param name="isLost">Whether the known members deliver nothing, or do not know where the node is.</param>
     /// <param name="nowMicros">Monotonic time.</param>
     /// <returns>The members, if the cluster has just named them.</returns>
     public Member[]? Work(bool isLost, long nowMicros)

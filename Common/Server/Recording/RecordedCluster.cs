@@ -494,11 +494,23 @@ internal sealed class RecordedCluster : IDisposable
             return;
         _search ??= new MemberSearch(_context, join, OpenedObserver.RequestFor(_options, _host, _directory!));
         bool isLost = _following.Newest is { State: "searching" or "stalled" or "gap" or "ahead of sources" };
-        if (_search.Work(isLost, _clock.MonotonicMicros) is not { } members)
+        if (_search.Work(isLost || HasUntoldMove(), _clock.MonotonicMicros) is not { } members)
             return;
         _announced = [.. members.Select(OpenedObserver.ToMember)];
         _recorder!.Announce(_announced);
         _replacement.HasHeardReplica = true;
+    }
+
+    // The cluster may have had no leader at the start. Readers of old messages would then call the former address for
+    // ever. One welcome is enough, so that two copies of a folder do not keep changing the configuration.
+    private bool HasUntoldMove()
+    {
+        if (_opened!.Members.Count > 0 || _announced.Length > 0)
+            return false;
+        Protocol.Member own = _search!.Member;
+        return _recorder!.Members.Find(new NodeId(own.Id)) is { } listed
+            && (listed.PeerAddress, listed.TransferAddress, listed.FeedAddress)
+                != (own.PeerAddress, own.TransferAddress, own.FeedAddress);
     }
 
     private void ThrowIfReplaced()

@@ -96,6 +96,26 @@ public sealed class MovedMembersTests : IDisposable
     }
 
     [Fact]
+    public async Task A_logger_that_moved_is_known_there_although_nobody_answered_its_first_join()
+    {
+        string folder = Path.Combine(_folder.Path, "log");
+        HostEndpoint[] ofC = _replicas["c"].Endpoints;
+        using (var first = new RunningLogger(RunningLogger.Cluster("log", folder, ofC[4])))
+            Waiting.Until(() => first.Durable("log") > 0 && File.Exists(Path.Combine(folder, "members")), "it records");
+        Stop("c");
+
+        LoggerCluster moved = RunningLogger.Cluster("log", folder, ofC[4]);
+        using var logger = new RunningLogger(moved);
+        await _replicas["a"].SetAsync(0, 1);
+        logger.WaitFor("log", StatusOf("a")!.CommitIndex);
+        Start("c", ofC);
+
+        await _replicas["a"].UntilAsync(
+            status => status.Members.Any(one => one.Member.TransferAddress == $"{moved.TransferEndpoint}"),
+            "the cluster knows its new address");
+    }
+
+    [Fact]
     public async Task A_repeated_join_does_not_admit_a_removed_node()
     {
         RunningReplica a = _replicas["a"];
