@@ -54,7 +54,7 @@ hash_own() {
     scripts/test-image) others=(README.md scripts/test-docs) ;;
     scripts/checks/test-packages) others=(README.md NOTICE.md 'tests/Packages/*') ;;
     scripts/checks/test-clients | scripts/checks/test-keyring | scripts/checks/test-frameworks) others=('clients/*') ;;
-    scripts/checks/test-profiles) others=('bench/*.py') ;;
+    scripts/checks/test-profiles) others=('bench/lib/*.py') ;;
     # It upgrades from the last release that the changelog names.
     scripts/checks/test-systemd) grep -s -m 1 -o '(commit .*)$' CHANGELOG.md | tr -d '\n' ;;
     scripts/test-* | scripts/checks/*) ;;

@@ -10,7 +10,7 @@ public sealed class ResumeTests
         set -eu
         . "$1/scripts/lib/stages.sh"
         unset CHORUS_ZMQ
-        mkdir -p artifacts bench Common docs scripts/checks tests/Chorus.{Tests,LibraryTests,SystemTest,PlatformCheck}
+        mkdir -p artifacts bench/lib Common docs scripts/checks tests/Chorus.{Tests,LibraryTests,SystemTest,PlatformCheck}
         mkdir -p tests/Mutants clients/python/tests clients/javascript/test tests/Packages
         touch Common/A.cs scripts/checks/test-profiles
         record=artifacts/passed resume=1 check=("$2" "$3")
@@ -27,7 +27,7 @@ public sealed class ResumeTests
     [InlineData("echo >Common/A.cs", "repeated")]
     [InlineData("echo >scripts/build", "repeated")]
     [InlineData("echo >scripts/checks/test-profiles", "repeated")]
-    [InlineData("echo >bench/harness.py", "repeated")]
+    [InlineData("echo >bench/lib/harness.py", "repeated")]
     [InlineData("echo >docs/tutorial.md", "repeated")]
     [InlineData("echo >scripts/checks/test-pages", "skipped")]
     [InlineData("echo >docs/performance.md", "skipped")]

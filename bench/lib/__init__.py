@@ -1,0 +1,1 @@
+"""What the commands share: clusters of Chorus and of its peers, repeats, tables and pages."""
