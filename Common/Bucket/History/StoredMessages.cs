@@ -78,6 +78,8 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId) : IStoredOffs
     /// <summary>Whether it knows what the bucket has.</summary>
     public bool IsListed => _isListed;
 
+    public long Version { get; private set; }
+
     /// <summary>Downloads that run at the same time while the names of topics are read.</summary>
     public int CallsMax { get; init; } = CatalogCallsMax;
 
@@ -96,7 +98,10 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId) : IStoredOffs
     {
         _ancestors = [.. ReadAncestors()];
         lock (_lock)
+        {
             _starts = listing.Starts.With(_starts.All);
+            Version++;
+        }
         _storedStarts = listing.Starts;
         List<StoredExtent> inherited = [];
         List<string> withErased = [];
@@ -118,7 +123,10 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId) : IStoredOffs
         _catalog = [.. Folder.List(CatalogFolder).Select(listed => listed.Key)];
         ReadTopics([.. partitions.Keys.Select(partition => partition.Files)]);
         lock (_lock)
+        {
             _partitions = partitions;
+            Version++;
+        }
         _isListed = true;
     }
 
@@ -175,6 +183,7 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId) : IStoredOffs
         lock (_lock)
         {
             _starts = _starts.With(starts);
+            Version++;
             foreach (List<StoredExtent> extents in _partitions.Values)
                 extents.RemoveRange(0, extents.CountWhile(_starts, (one, all) => all.Hides(one.Object)));
         }
@@ -317,6 +326,7 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId) : IStoredOffs
                 extents.Insert(at, added);
             else if (extents[at].Object.Bytes <= added.Object.Bytes)
                 extents[at] = added;
+            Version++;
         }
     }
 
@@ -339,6 +349,7 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId) : IStoredOffs
             int at = PlaceOf(extents, extent.Extent);
             if (at < extents.Count && extents[at].Object == extent)
                 extents.RemoveAt(at);
+            Version++;
         }
     }
 

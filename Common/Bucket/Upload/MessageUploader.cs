@@ -66,6 +66,8 @@ internal sealed class MessageUploader(
         ArchivedExtent?[] oldest;
         lock (archive.Lock)
         {
+            if (archive.Version == _uploadedVersion)
+                return false;
             oldest = [.. archive.Partitions.Where(partition => !partition.IsDeleted)
                 .Select(partition => partition.Extents.Find(extent => IsWaiting(partition, extent) && IsOwed(extent)))];
         }

@@ -131,11 +131,11 @@ public sealed class ArchiveLagTests : IDisposable
         Hear(end: 9, first: 6);
         Assert.Equal(HistoryTraits.Known, _report.ReportHistory(Report()).Traits);
         Reach(9);
-        _archive.Find(Files, 0)!.KeptFrom = 0;
+        KeepFrom(0);
         var whole = new HistoryReport(HistoryTraits.Known | HistoryTraits.Sound, Lacking: 0, Deleted: 0);
         Assert.Equal(whole, _report.ReportHistory(Report()));
 
-        _archive.Find(Files, 0)!.KeptFrom = 3;
+        KeepFrom(3);
         HistoryReport late = _report.ReportHistory(Report());
         Hear(end: 9, first: 8);
         Assert.NotEqual(0u, late.Lacking);
@@ -172,6 +172,12 @@ public sealed class ArchiveLagTests : IDisposable
         topic.Partitions.Add(new PartitionInfo { First = first, End = _end = end });
         _archive.Take(new TopicCatalog { LastId = Files, Topics = { topic } });
         _heardAtMicros = _nowMicros;
+    }
+
+    private void KeepFrom(ulong offset)
+    {
+        _archive.Find(Files, 0)!.KeptFrom = offset;
+        _archive.NoteChange();
     }
 
     private void Reach(ulong offset)

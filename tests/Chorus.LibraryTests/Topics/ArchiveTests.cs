@@ -958,6 +958,27 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Assert.Equal(0ul, logger.Worker.Losses.Count);
     }
 
+    [Fact]
+    public void A_whole_partition_is_searched_for_losses_again_only_when_it_or_the_bucket_changes()
+    {
+        Archive logger = Open("a");
+        var bucket = new EmptyBucket { Start = 6 };
+        logger.State.Stored = bucket;
+        Publish(9);
+        Trim(6);
+        logger.CatchUp();
+        int questions = bucket.Questions;
+
+        logger.CatchUp();
+        Assert.Equal(questions, bucket.Questions);
+        Assert.Equal(0ul, logger.Worker.Losses.Count);
+
+        bucket.Start = 0;
+        bucket.Version++;
+        logger.CatchUp();
+        Assert.Equal(6ul, logger.Worker.Losses.Count);
+    }
+
     [Theory]
     [InlineData(null, false)]
     [InlineData("replica", true)]
@@ -1314,9 +1335,19 @@ public sealed class ArchiveTests : IMessageSink, IClock
 
         public bool IsListed => true;
 
-        public ulong? StartOf(ulong files, int partition) => 0;
+        public long Version { get; set; }
 
-        public ulong? FirstOf(ulong files, int partition) => null;
+        public ulong Start { get; set; }
+
+        public int Questions { get; private set; }
+
+        public ulong? StartOf(ulong files, int partition) => Start;
+
+        public ulong? FirstOf(ulong files, int partition)
+        {
+            Questions++;
+            return null;
+        }
 
         public List<OffsetGap> GapsIn(OffsetGap range) => [range];
 

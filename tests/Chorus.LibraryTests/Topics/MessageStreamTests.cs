@@ -49,7 +49,8 @@ public sealed class MessageStreamTests
         StreamWorld.Logger logger = Start();
 
         // Another source has named a later end.
-        logger.Find(_orders)!.SourceEnd++;
+        var later = new PartitionInfo { End = _orders.End + 1 };
+        logger.Archive.TakeRanges([new ChangedRange { Files = _orders.Topic.Files, Range = later }]);
         _world.Run(5_000);
         Assert.DoesNotContain(logger.Requests, request => request.Extents is not null);
 

@@ -57,8 +57,8 @@ internal sealed class ArchiveActions(TopicArchive archive, IRemoteCopy? remote, 
         {
             count += partition.Missing - partition.AcceptedLoss;
             partition.AcceptedLoss = partition.Missing;
+            archive.NoteChange(partition);
         }
-        archive.NoteChange();
         return count;
     }
 

@@ -50,7 +50,7 @@ internal sealed class ArchiveLag(TopicArchive archive)
             long now = freshness.NowMicros;
             Goal? reached = _goals.FindLast(goal => goal.Remaining == 0);
             _goals.RemoveAll(goal => goal.Remaining == 0);
-            ArchivedPartition[] lagging = [.. archive.Partitions.Where(partition => partition.Lag > 0)];
+            ArchivedPartition[] lagging = [.. archive.Changes.Lagging];
             if (lagging.Length > 0)
                 AddGoal(lagging, now);
             if (freshness.SilenceMicros is null or > SilenceMicrosMax)

@@ -18,6 +18,9 @@ internal interface IStoredOffsets
     /// <summary>Whether it knows them.</summary>
     bool IsListed { get; }
 
+    /// <summary>Changes whenever they do.</summary>
+    long Version { get; }
+
     /// <summary>The offset from which it must have a partition, after retention; null if none is recorded.</summary>
     ulong? StartOf(ulong files, int partition);
 
@@ -40,6 +43,10 @@ internal interface IStoredOffsets
 /// </summary>
 internal sealed class ArchiveLosses(TopicArchive archive)
 {
+    // The partitions that lacked more than was given up, and what the bucket had, at the last count.
+    private List<ArchivedPartition> _lacking = [];
+    private long? _storedVersion;
+
     /// <summary>The gaps of the partitions that lack more than was given up.</summary>
     public List<OffsetGap> Gaps { get; private set; } = [];
 
@@ -77,25 +84,46 @@ internal sealed class ArchiveLosses(TopicArchive archive)
         if (!archive.AreLossesCounted)
             return;
         List<OffsetGap> gaps = [];
+        List<ArchivedPartition> lacking = [];
         ulong count = 0;
-        foreach (ArchivedPartition partition in archive.Partitions
+        foreach (ArchivedPartition partition in TakeUncounted()
             .Where(partition => partition.Next > 0 && !archive.IsCompanion(partition.Files)))
         {
             List<OffsetGap> found = GapsOf(partition);
+            ulong missing = (ulong)found.Sum(gap => (long)gap.Count);
             lock (archive.Lock)
             {
-                partition.Missing = (ulong)found.Sum(gap => (long)gap.Count);
-                partition.AcceptedLoss = Math.Min(partition.AcceptedLoss, partition.Missing);
-                count += partition.Missing - partition.AcceptedLoss;
-                if (partition.Missing > partition.AcceptedLoss)
+                if (missing != partition.Missing)
+                    archive.NoteChange(partition);
+                partition.Missing = missing;
+                partition.AcceptedLoss = Math.Min(partition.AcceptedLoss, missing);
+                count += missing - partition.AcceptedLoss;
+                if (missing > partition.AcceptedLoss)
+                {
                     gaps.AddRange(found);
+                    lacking.Add(partition);
+                }
                 else if (found.Count > 0)
+                {
                     HandOver(partition, found);
+                }
             }
         }
+        _lacking = lacking;
         Gaps = gaps;
         Notice = gaps is [.., var last] ? Describe(count, last) : "";
         Count = count;
+    }
+
+    // The partitions that may lack messages. All others have not changed since a count has found them whole.
+    private IEnumerable<ArchivedPartition> TakeUncounted()
+    {
+        HashSet<ArchivedPartition> changed;
+        lock (archive.Lock)
+            changed = archive.Changes.TakeUncounted();
+        long? countedVersion = _storedVersion;
+        _storedVersion = archive.Stored?.Version;
+        return _storedVersion == countedVersion ? _lacking.Union(changed).Where(archive.Has) : archive.Partitions;
     }
 
     // The bucket remembers these gaps from now on. A count that stayed here would excuse the next loss.

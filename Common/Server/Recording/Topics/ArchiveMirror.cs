@@ -18,6 +18,9 @@ internal sealed class ArchiveMirror(ArchiveParts parts, ArchiveCatalogs catalogs
 
     private readonly TopicArchive _archive = parts.Archive;
     private readonly IClock _clock = parts.Clock;
+
+    // Exactly the partitions that have a backlog.
+    private readonly List<ArchivedPartition> _fetched = [];
     private long _caughtUpAtMicros = Never;
 
     // Under load there may never be a moment without a lag. So progress is measured against the ends that the lagging
@@ -43,11 +46,13 @@ internal sealed class ArchiveMirror(ArchiveParts parts, ArchiveCatalogs catalogs
     /// <summary>See <see cref="PartitionBacklog.AwaitedLogger"/>, of any partition. Any thread.</summary>
     public string? AwaitedLogger { get; private set; }
 
+    private IReadOnlyCollection<ArchivedPartition> Lagging => _archive.Changes.Lagging;
+
     /// <summary>Takes the outcomes of the attempts that have ended, and notes how far the archive is.</summary>
     public void Review()
     {
         Error = null;
-        foreach (ArchivedPartition partition in _archive.Partitions.Where(one => one.Backlog is not null))
+        foreach (ArchivedPartition partition in _fetched.Where(_archive.Has))
         {
             PartitionBacklog backlog = partition.Backlog!;
             if (backlog.Attempt is { IsOver: true } attempt)
@@ -58,10 +63,11 @@ internal sealed class ArchiveMirror(ArchiveParts parts, ArchiveCatalogs catalogs
             if (!stream.Carries(partition))
                 Error ??= partition.Backlog?.Last?.Error;
         }
-        AwaitedLogger = _archive.Partitions.Select(one => one.Backlog?.AwaitedLogger).OfType<string>().FirstOrDefault();
+        _fetched.RemoveAll(partition => partition.Backlog is null || !_archive.Has(partition));
+        AwaitedLogger = _fetched.Select(one => one.Backlog!.AwaitedLogger).OfType<string>().FirstOrDefault();
         stream.LeaveStuckPartitions();
-        Lag = _archive.Partitions.Sum(partition => (long)partition.Lag);
-        Copied = _archive.Partitions.Aggregate(0ul, (sum, partition) => sum + partition.Next);
+        Lag = Lagging.Sum(partition => (long)partition.Lag);
+        Copied = _archive.EndsTotal;
         AdvanceCopiedIndex();
         AdvanceCaughtUp();
     }
@@ -74,8 +80,10 @@ internal sealed class ArchiveMirror(ArchiveParts parts, ArchiveCatalogs catalogs
     {
         string[] near = [source, .. sources.Near.Where(other => other != source)];
         string[] all = [.. near, .. sources.Loggers];
-        foreach (ArchivedPartition partition in _archive.Partitions.Where(one => one.Lag > 0 && !stream.Carries(one)))
+        foreach (ArchivedPartition partition in Lagging.Where(one => !stream.Carries(one)))
         {
+            if (partition.Backlog is null)
+                _fetched.Add(partition);
             PartitionBacklog backlog = partition.Backlog ??= new PartitionBacklog(_clock);
             if (backlog.Attempt is not null || _clock.MonotonicMicros < backlog.RetryAtMicros)
                 continue;
@@ -94,7 +102,7 @@ internal sealed class ArchiveMirror(ArchiveParts parts, ArchiveCatalogs catalogs
     /// <summary>Dates the archive, if it has all that the last catalog has listed.</summary>
     public void NoteIfComplete()
     {
-        if (catalogs.HeardAtMicros is { } heardAt && _archive.Partitions.All(partition => partition.Lag == 0))
+        if (catalogs.HeardAtMicros is { } heardAt && Lagging.Count == 0)
             _archive.CompleteAtUnixMicros = _clock.UnixMicros - (_clock.MonotonicMicros - heardAt);
     }
 
@@ -137,7 +145,7 @@ internal sealed class ArchiveMirror(ArchiveParts parts, ArchiveCatalogs catalogs
     {
         if (_trimmed.Ends.Any(end => end.Key.Next < end.Value))
             return;
-        Dictionary<ArchivedPartition, ulong> ends = _archive.Partitions.Where(one => one.Next < one.TrimmedUntil)
+        Dictionary<ArchivedPartition, ulong> ends = Lagging.Where(one => one.Next < one.TrimmedUntil)
             .ToDictionary(one => one, one => one.TrimmedUntil);
         _archive.CopiedIndex = ends.Count == 0 ? catalogs.Index : _trimmed.Index;
         _trimmed = (catalogs.Index, ends);
@@ -148,8 +156,8 @@ internal sealed class ArchiveMirror(ArchiveParts parts, ArchiveCatalogs catalogs
         if (_listed.Ends.Any(end => end.Key.Next < end.Value))
             return;
         long? heardAtMicros = stream.Source is null ? catalogs.HeardAtMicros : stream.DrainedAtMicros;
-        Dictionary<ArchivedPartition, ulong> ends = _archive.Partitions
-            .Where(one => one.Lag > 0 && !stream.Carries(one)).ToDictionary(one => one, one => one.SourceEnd);
+        Dictionary<ArchivedPartition, ulong> ends =
+            Lagging.Where(one => !stream.Carries(one)).ToDictionary(one => one, one => one.SourceEnd);
         long? caughtUpAtMicros = ends.Count == 0 ? heardAtMicros ?? _listed.HeardAtMicros : _listed.HeardAtMicros;
         _listed = (heardAtMicros, ends);
         _caughtUpAtMicros = Math.Max(_caughtUpAtMicros, caughtUpAtMicros ?? Never);

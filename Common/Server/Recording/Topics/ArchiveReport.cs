@@ -13,6 +13,7 @@ namespace Chorus.Common.Hosting;
 internal sealed class ArchiveReport(TopicArchive archive)
 {
     private readonly ArchiveLag _lag = new(archive);
+    private History? _history;
 
     /// <summary>Corrects the state, and adds counters.</summary>
     /// <returns>A notice about the lag; empty if there is none.</returns>
@@ -26,7 +27,7 @@ internal sealed class ArchiveReport(TopicArchive archive)
         following.Counters[LoggerStatus.StalledSeconds] = (ulong)(lag.StalledMicros / 1_000_000);
         // Only a source tells what is trimmed.
         if (freshness.SilenceMicros is not null)
-            following.Counters[LoggerStatus.HistoryMessages] = CountHistory();
+            following.Counters[LoggerStatus.HistoryMessages] = SumUpHistory().Messages;
         if (!lag.IsBehind)
             return "";
         bool hasLog = following.State == "live";
@@ -48,45 +49,48 @@ internal sealed class ArchiveReport(TopicArchive archive)
             traits |= HistoryTraits.Sound;
         if (traits.HasFlag(HistoryTraits.Sound) && status.Counter(LoggerStatus.RestorableIndex) > 0)
             traits |= HistoryTraits.InBucket;
-        lock (archive.Lock)
-        {
-            ArchivedPartition[] all = [.. archive.Partitions.Where(one => !archive.IsCompanion(one.Files))];
-            return new HistoryReport(
-                traits,
-                Lacking: DigestOf(all.Where(one => !one.IsDeleted && CountLacking(one) > 0)),
-                Deleted: DigestOf(all.Where(one => one.IsDeleted && CountLacking(one) < one.Next)));
-        }
+        History history = SumUpHistory();
+        return new HistoryReport(traits, history.Lacking, history.Deleted);
     }
 
     // The messages from offset 0 on that neither the archive nor its bucket has.
     private static ulong CountLacking(ArchivedPartition partition) =>
         partition.KeptFrom is { } kept ? kept + partition.Missing : partition.First;
 
-    // Independent of their order, and 0 only if there are none.
-    private static uint DigestOf(IEnumerable<ArchivedPartition> partitions)
+    // A digest is independent of the order of its partitions, and 0 only if it has none.
+    private static uint DigestOf(uint? sum) => sum is { } digest ? Math.Max(1, digest) : 0;
+
+    private static uint AddToSum(uint? sum, ArchivedPartition partition)
     {
-        uint? sum = null;
-        foreach (ArchivedPartition partition in partitions)
-        {
-            ulong end = partition.IsDeleted ? partition.Next : 0;
-            ReadOnlySpan<ulong> fields = [partition.Files, (ulong)partition.Number, CountLacking(partition), end];
-            sum = unchecked((sum ?? 0) + Crc32C.Compute(MemoryMarshal.AsBytes(fields)));
-        }
-        return sum is { } digest ? Math.Max(1, digest) : 0;
+        ulong end = partition.IsDeleted ? partition.Next : 0;
+        ReadOnlySpan<ulong> fields = [partition.Files, (ulong)partition.Number, CountLacking(partition), end];
+        return unchecked((sum ?? 0) + Crc32C.Compute(MemoryMarshal.AsBytes(fields)));
     }
 
-    private ulong CountHistory()
+    private History SumUpHistory()
     {
-        ulong count = 0;
         lock (archive.Lock)
         {
+            if (_history?.Version == archive.Version)
+                return _history;
+            ulong messages = 0;
+            uint? lacking = null;
+            uint? deleted = null;
             foreach (ArchivedPartition partition in archive.Partitions.Where(one => !archive.IsCompanion(one.Files)))
             {
                 ulong from = CountLacking(partition);
                 ulong until = Math.Min(partition.TrimmedUntil, partition.Next);
-                count += until - Math.Min(from, until);
+                messages += until - Math.Min(from, until);
+                if (!partition.IsDeleted && from > 0)
+                    lacking = AddToSum(lacking, partition);
+                if (partition.IsDeleted && from < partition.Next)
+                    deleted = AddToSum(deleted, partition);
             }
+            _history = new History(archive.Version, messages, DigestOf(lacking), DigestOf(deleted));
+            return _history;
         }
-        return count;
     }
+
+    /// <summary>What one version of the archive has of the messages that the cluster has trimmed.</summary>
+    private sealed record History(ulong Version, ulong Messages, uint Lacking, uint Deleted);
 }

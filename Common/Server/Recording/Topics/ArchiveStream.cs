@@ -146,7 +146,7 @@ internal sealed class ArchiveStream(
             return;
         foreach ((ArchivedPartition partition, _) in _lagging.Ends.Where(one => one.Partition.Next < one.End))
             partition.LeftStreamAt ??= partition.Next;
-        IEnumerable<ArchivedPartition> lagging = _archive.Partitions.Where(one => one.Lag > 0 && Carries(one));
+        IEnumerable<ArchivedPartition> lagging = _archive.Changes.Lagging.Where(Carries);
         _lagging = (_chunks, catalogs.Index, [.. lagging.Select(partition => (partition, partition.SourceEnd))]);
     }
 

@@ -111,6 +111,12 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     /// <summary>All partitions; the topic of some may be unknown.</summary>
     public IReadOnlyCollection<ArchivedPartition> Partitions => _partitions.Values;
 
+    /// <summary>Those that have changed, and those that lag.</summary>
+    public PartitionChanges Changes { get; } = new();
+
+    /// <summary>The sum of the ends of all partitions.</summary>
+    public ulong EndsTotal { get; private set; }
+
     /// <summary>The highest id that a topic is known to have had. May be read without the lock.</summary>
     public ulong LastId { get; private set; }
 
@@ -179,7 +185,11 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
             _newDamage = [.. _damaged];
             loader.Unsettled.ForEach(key => _unsettled[key] = true);
             foreach (ArchivedPartition partition in Partitions)
+            {
                 partition.Bytes = partition.Extents.Sum(extent => (long)extent.Bytes);
+                EndsTotal += partition.Next;
+                NoteChange(partition);
+            }
             Bytes = Partitions.Sum(partition => partition.Bytes);
             LastId = Partitions.Select(one => one.Files).Concat(Topics.Select(one => one.Id))
                 .Append(index?.LastId ?? 0).Max();
@@ -225,6 +235,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
                 if (!partition.IsDeleted || (wasDeleted && partition.TrimmedUntil == end))
                     continue;
                 partition.TrimmedUntil = end;
+                NoteChange(partition);
                 Mark(partition);
             }
             if (catalog.LastId > SourceLastId)
@@ -242,10 +253,8 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         {
             foreach (ChangedRange changed in ranges.Where(changed => !Erased.Contains(changed.Files)))
             {
-                if (Find(changed.Files, (int)changed.Partition) is not { } partition)
-                    continue;
-                Note(partition, changed.Range);
-                NoteChange();
+                if (Find(changed.Files, (int)changed.Partition) is { } partition)
+                    Note(partition, changed.Range);
             }
         }
     }
@@ -253,14 +262,8 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     /// <summary>Stores the names of new topics, and forgets deleted ones that neither have nor lack files.</summary>
     public void SaveTopics()
     {
-        lock (Lock)
-        {
-            bool IsEmpty(ArchivedPartition partition) => partition is { Extents.Count: 0, Lag: 0 }
-                && (AreLossesCounted || !WaitsForUpload) && partition.Missing <= partition.AcceptedLoss;
-            foreach (ulong files in Partitions.Where(one => one.IsDeleted).GroupBy(one => one.Files)
-                .Where(same => same.All(IsEmpty)).Select(same => same.Key).ToArray())
-                Forget(files);
-        }
+        if (AreLossesCounted || !WaitsForUpload)
+            ForgetEmptyTopics();
         SaveNames();
     }
 
@@ -325,9 +328,8 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
             Bytes += content.Bytes - extent.Bytes;
             partition.Bytes += content.Bytes - extent.Bytes;
             extent.Content = content;
-            partition.Next = Math.Max(partition.Next, content.End);
+            Advance(partition, content.End);
             Mark(partition);
-            NoteChange();
         }
     }
 
@@ -361,9 +363,8 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         Check.That(offset > partition.Next, "a partition never goes back");
         lock (Lock)
         {
-            partition.Next = offset;
+            Advance(partition, offset);
             Mark(partition);
-            NoteChange();
             _gapVersion = Version;
         }
     }
@@ -475,8 +476,8 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
             foreach (ArchivedPartition partition in Partitions.Where(one => Erased.Contains(one.Files)))
             {
                 Array.ForEach([.. partition.Extents], Remove);
-                partition.Next = Math.Max(partition.Next, partition.SourceEnd);
                 partition.IsDeleted = true;
+                Advance(partition, partition.SourceEnd);
             }
             NoteChange();
         }
@@ -486,6 +487,13 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
 
     /// <summary>The index is out of date.</summary>
     public void NoteChange() => (Version, _hasUnsavedIndex) = (Version + 1, true);
+
+    /// <summary>The offsets, the files or the losses of a partition have changed. Needs the lock.</summary>
+    public void NoteChange(ArchivedPartition partition)
+    {
+        Changes.Note(partition);
+        NoteChange();
+    }
 
     /// <summary>The file of an extent is not what it should be.</summary>
     public void NoteDamaged(ArchivedExtent extent)
@@ -527,6 +535,9 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     /// <summary>Whether an extent has not been trimmed.</summary>
     public bool Has(ArchivedExtent extent) => Find(extent.Key) == extent;
 
+    /// <summary>Whether a partition has not been forgotten.</summary>
+    public bool Has(ArchivedPartition partition) => Find(partition.Files, partition.Number) == partition;
+
     /// <summary>Closes the files, without a flush.</summary>
     public void Dispose() => Writer.Dispose();
 
@@ -550,7 +561,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
             _damaged.Remove(extent);
             Bytes -= extent.Bytes;
             partition.Bytes -= extent.Bytes;
-            NoteChange();
+            NoteChange(partition);
         }
     }
 
@@ -598,6 +609,15 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         partition.TrimmedUntil = Math.Max(partition.TrimmedUntil, range.First);
         partition.TableFirst = Math.Max(partition.TableFirst, range.TableFirst);
         partition.SourceEnd = Math.Max(partition.SourceEnd, range.End);
+        NoteChange(partition);
+    }
+
+    private void Advance(ArchivedPartition partition, ulong offset)
+    {
+        ulong next = Math.Max(partition.Next, offset);
+        EndsTotal += next - partition.Next;
+        partition.Next = next;
+        NoteChange(partition);
     }
 
     private void Mark(ArchivedPartition partition)
@@ -626,7 +646,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     private bool IsWanted(ArchivedPartition partition)
     {
         lock (Lock)
-            return !Erased.Contains(partition.Files) && Find(partition.Files, partition.Number) == partition;
+            return !Erased.Contains(partition.Files) && Has(partition);
     }
 
     private (ArchiveIndex Index, ulong Version) DraftIndex()
@@ -690,6 +710,22 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
             Add(topic.Files, number);
     }
 
+    private void ForgetEmptyTopics()
+    {
+        static bool IsEmpty(ArchivedPartition partition) =>
+            partition is { Extents.Count: 0, Lag: 0 } && partition.Missing <= partition.AcceptedLoss;
+
+        lock (Lock)
+        {
+            foreach (ulong files in Changes.TakeDeleted().Where(IsEmpty).Select(one => one.Files).Distinct())
+            {
+                IEnumerable<int> numbers = Enumerable.Range(0, TopicLimits.PartitionsMax);
+                if (numbers.Select(number => Find(files, number)).All(one => one is null || IsEmpty(one)))
+                    Forget(files);
+            }
+        }
+    }
+
     private void Forget(ulong files)
     {
         if (_topics.TryGetValue(files, out TopicInfo? topic) && !Erased.Contains(files))
@@ -700,7 +736,11 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         RemoveName(files);
         _hasUnsavedTopics |= _topics.Remove(files);
         for (int number = 0; number < TopicLimits.PartitionsMax; number++)
-            _partitions.Remove((files, number));
+        {
+            if (_partitions.Remove((files, number), out ArchivedPartition? partition))
+                EndsTotal -= partition.Next;
+        }
+        NoteChange();
         Marks.MarkCatalog();
     }
 
