@@ -60,6 +60,20 @@ public sealed class MessageStreamTests
     }
 
     [Fact]
+    public void The_stream_leaves_a_Logger_with_the_log_although_no_other_source_responds()
+    {
+        Start();
+        StreamWorld.Logger second = Start("b", "a");
+        Assert.Equal("a", second.Worker.StreamSource);
+
+        second.Near = ["unreachable"];
+        second.Others = ["a"];
+        _world.Run(1_000);
+
+        Assert.Null(second.Worker.StreamSource);
+    }
+
+    [Fact]
     public void A_Logger_with_a_limit_removes_deleted_topics_and_never_gets_them_again_from_its_upstream()
     {
         StreamWorld.Logger first = Start();

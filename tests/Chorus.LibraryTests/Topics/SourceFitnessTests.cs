@@ -10,7 +10,7 @@ public sealed class SourceFitnessTests
     private readonly StreamWorld _world = new();
     private readonly SourceFitness _fitness;
 
-    public SourceFitnessTests() => _fitness = new SourceFitness(_world.Start("b").Worker.Mirror, _world);
+    public SourceFitnessTests() => _fitness = new SourceFitness(_world.Start("b").Archive, _world);
 
     [Theory]
     [InlineData(false)]
@@ -41,17 +41,39 @@ public sealed class SourceFitnessTests
         Stall(Sources with { IsUpstreamLogBehind = true }, seconds: 8);
         Assert.False(_fitness.IsUsable("a", isCutOff: true));
 
-        _fitness.Note("a", new TopicCatalog(), isChosen: false);
+        _fitness.Note("a", new TopicCatalog());
 
         Assert.True(_fitness.IsUsable("a", isCutOff: false));
+    }
+
+    [Fact]
+    public void A_replica_that_is_cut_off_is_kept_for_as_long_as_an_election_takes()
+    {
+        var replicas = new ArchiveSources(["a", "b"], []);
+
+        Stall(replicas, seconds: 4);
+        Assert.True(_fitness.IsUsable("a", isCutOff: true));
+        Stall(replicas, seconds: 2);
+        Assert.False(_fitness.IsUsable("a", isCutOff: true));
+    }
+
+    [Fact]
+    public void The_messages_follow_the_log_to_a_source_that_has_failed_before()
+    {
+        Stall(Sources, seconds: 8);
+
+        _fitness.Observe(new ArchiveSources(["replica"], ["a"]));
+        _fitness.Observe(Sources);
+
+        Assert.True(_fitness.IsUsable("a", isCutOff: true));
     }
 
     private void Stall(ArchiveSources sources, int seconds)
     {
         for (int second = 0; second < seconds; second++)
         {
-            _fitness.Observe(sources, default);
-            _fitness.Note("a", new TopicCatalog { IsCutOff = true }, isChosen: true);
+            _fitness.Observe(sources);
+            _fitness.Note("a", new TopicCatalog { IsCutOff = true });
             _world.Run(1_000);
         }
     }

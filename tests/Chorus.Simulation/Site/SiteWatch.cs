@@ -19,9 +19,6 @@ internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
     // A lag that has lasted for less is no danger to what the replicas keep.
     private const long HarmlessMicros = 20_000_000;
 
-    // A Logger returns after five seconds if the replicas do not help.
-    private const long TrialMicros = 6_000_000;
-
     private readonly SimulationContext _context = cluster.Context;
     private readonly HashSet<string> _reportedFiles = [];
     private SiteArchive? _archive;
@@ -29,7 +26,6 @@ internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
     private ulong _reached;
     private long _reachedAtMicros;
     private long _levelAtMicros;
-    private long? _trialAtMicros;
     private bool _followedUpstream;
     private LoggerProcess? _upstreamProcess;
     private long _upstreamStartedMicros;
@@ -140,6 +136,7 @@ internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
 
     private void CheckReport(CopyReport report)
     {
+        CheckSummaries();
         ulong index = _reported = report.Index.Value;
         FileLedger files = _context.Files!;
         foreach (string name in files.Names.Where(name => IsOwed(name) && !_reportedFiles.Contains(name)))
@@ -183,7 +180,6 @@ internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
             throw new Violation(
                 "catching up adds no load to the link", $"{logger.Name} leaves {upstream.Name}, which delivers");
         }
-        CheckTrial(upstream, follows);
         if (follows && _followedUpstream && logger.Reached > _reached)
             _reachedAtMicros = now;
         if (logger.Reached + 2 >= _context.Invariants.Committed.Last)
@@ -191,20 +187,13 @@ internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
         _followedUpstream = follows;
     }
 
-    // The log has left an upstream that runs, and is back although that is still behind.
-    private void CheckTrial(SimulatedLogger upstream, bool follows)
+    // The archive finds its work by these, and would neither fetch nor report a partition that they omit.
+    private void CheckSummaries()
     {
-        long now = _context.Events.Now;
-        bool isStreaming = _archive!.Loop.Worker!.StreamSource == upstream.TransferAddress;
-        if (_followedUpstream && !follows)
-            _trialAtMicros = isStreaming && upstream.IsRunning && now - _levelAtMicros >= HarmlessMicros ? now : null;
-        bool hasTried = !_followedUpstream && follows && now - _trialAtMicros < TrialMicros;
-        if (hasTried && _upstreamStartedMicros < _trialAtMicros && _archive.Loop.Worker.StreamSource is { } source
-            && cluster.Nodes.Any(node => node.TransferAddress == source))
-        {
-            throw new Violation(
-                "catching up adds no load to the link", $"{logger.Name} streams from {source} for a short trial");
-        }
+        TopicArchive archive = _archive!.Files;
+        if (!archive.Changes.Lagging.ToHashSet().SetEquals(archive.Partitions.Where(partition => partition.Lag > 0))
+            || archive.EndsTotal != archive.Partitions.Aggregate(0ul, (sum, partition) => sum + partition.Next))
+            throw new Violation("an archive knows what it lacks", $"{logger.Name} has overlooked a change");
     }
 
     /// <summary>A place in the history of the cluster.</summary>

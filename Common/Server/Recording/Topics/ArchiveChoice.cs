@@ -28,7 +28,6 @@ internal sealed class ArchiveChoice(
     private const long PauseMicrosMin = 10_000;
     private const long Never = long.MinValue / 2;
 
-    private ArchiveSources _sources = ArchiveSources.None;
     private Search? _search;
     private string? _polled;
     private long _searchedAtMicros = Never;
@@ -58,7 +57,7 @@ internal sealed class ArchiveChoice(
     public bool Work(ArchiveSources sources, LogIndex recorded)
     {
         Observe(sources, recorded);
-        if (_search is null && sources.Near.Length > 0 && IsDue())
+        if (_search is null && sources.Near.Length > 0 && IsDue(sources))
         {
             string? kept = IsStreamUsable() ? stream.Source : null;
             BeginSearch(sources.Near.TakeWhile(source => source != kept), isStatusOnly: stream.Source is not null);
@@ -84,12 +83,16 @@ internal sealed class ArchiveChoice(
 
     private void Observe(ArchiveSources sources, LogIndex recorded)
     {
-        fitness.Observe(sources, recorded);
-        _sources = sources;
+        fitness.Observe(sources);
         if (recorded != _grown.Index)
             _grown = (recorded, NowMicros);
         if (sources.Near.Length > 0)
+        {
+            // The log has left a Logger, which may now follow this one. Both would take each other for up to date.
+            if (stream.Source is { } source && !sources.Near.Contains(source) && !stream.IsInLongChunk)
+                stream.Close();
             return;
+        }
         // Its readers count it as cut off until it has asked again.
         _searchedAtMicros = Never;
         _polled = null;
@@ -99,11 +102,13 @@ internal sealed class ArchiveChoice(
         stream.Close();
     }
 
-    private bool IsDue()
+    private bool IsDue(ArchiveSources sources)
     {
         long sinceMicros = NowMicros - _searchedAtMicros;
+        // After a trial of the replicas, the rest of a long chunk would only cross the link beside the upstream's copy.
+        bool mayReturn = sources.Upstream is not null && sources.Upstream != stream.Source;
         if (stream.Source is not null)
-            return sinceMicros >= SearchMicros && !stream.IsInLongChunk;
+            return sinceMicros >= SearchMicros && (mayReturn || !stream.IsInLongChunk);
         // The stream has ended.
         if (_polled is null && stream.ClosedAtMicros >= _searchedAtMicros)
             return true;
@@ -121,10 +126,10 @@ internal sealed class ArchiveChoice(
         _searchedAtMicros = NowMicros;
     }
 
-    // If no source that responds is of use, the first one still has what it has.
+    // Falls back to the first source that responds. Even if that is cut off, it can serve the messages that it holds.
     private void Weigh(Search search, TopicCatalog catalog)
     {
-        fitness.Note(search.Source, catalog, isChosen: search.Source == Source);
+        fitness.Note(search.Source, catalog);
         // A single slow poll has probably waited for a flush.
         long tookMicros = NowMicros - search.AskedAtMicros;
         _pauseMicros = Math.Clamp(PauseFactor * Math.Min(tookMicros, _tookMicros), PauseMicrosMin, IdleMicros);
@@ -144,7 +149,7 @@ internal sealed class ArchiveChoice(
             return false;
         if (search.IsStatusOnly)
         {
-            if (!IsStreamUsable() || fitness.IsUsable(source, catalog.IsCutOff))
+            if (stream.Source is null || fitness.IsUsable(source, catalog.IsCutOff))
                 BeginSearch([source], isStatusOnly: false);
             return false;
         }
@@ -156,8 +161,7 @@ internal sealed class ArchiveChoice(
         return true;
     }
 
-    private bool IsStreamUsable() => stream.Source is { } source && _sources.Near.Contains(source)
-        && fitness.IsUsable(source, catalogs.IsCutOff);
+    private bool IsStreamUsable() => stream.Source is { } source && fitness.IsUsable(source, catalogs.IsCutOff);
 
     private sealed record Search(Queue<string> Unasked, bool IsStatusOnly)
     {

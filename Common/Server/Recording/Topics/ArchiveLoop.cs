@@ -8,7 +8,7 @@ using Microsoft.Extensions.Logging;
 namespace Chorus.Common.Hosting;
 
 /// <summary>The members from which an archive may copy.</summary>
-/// <param name="Near">Transfer addresses of the replicas, the preferred first. That one may be a Logger's.</param>
+/// <param name="Near">Transfer addresses of the log's source, which may be a Logger, and of the replicas.</param>
 /// <param name="Loggers">Those of the other Loggers, which are asked for what the replicas lack.</param>
 internal sealed record ArchiveSources(string[] Near, string[] Loggers)
 {
@@ -16,7 +16,7 @@ internal sealed record ArchiveSources(string[] Near, string[] Loggers)
 
     public string[] All => [.. Near, .. Loggers];
 
-    /// <summary>The transfer address of the named upstream, if the log comes from that or has just left it.</summary>
+    /// <summary>The transfer address of the named upstream, if the log comes from that.</summary>
     public string? Upstream { get; init; }
 
     /// <summary>Whether a replica other than the upstream is heard.</summary>
@@ -46,16 +46,12 @@ internal sealed class ArchiveLoop(
     // The messages follow the log to another source within a few seconds, which is not worth a notice.
     private const long ApartMicros = 5_000_000;
 
-    // Longer than the recorder tries the replicas before it returns to its upstream.
-    private const long TrialMicros = 8_000_000;
-
     private volatile ArchiveSources _sources = ArchiveSources.None;
     private TopicTransferClient _client = null!;
     private volatile ArchiveWorker? _worker;
     private volatile string _notice = "";
     private bool _wasDiverged;
     private long _togetherAtMicros;
-    private long? _upstreamAtMicros;
 
     /// <summary>Null until <see cref="Start"/>. Any thread.</summary>
     public ArchiveWorker? Worker => _worker;
@@ -95,7 +91,7 @@ internal sealed class ArchiveLoop(
         // After a gap there is no record to compare.
         bool mayCopy = follower.IsLogConfirmed || follower.State == FollowerState.Gap;
         IReadOnlyList<FollowSource> members = mayCopy ? recorder.Sources : [];
-        string followed = FollowedByMessages(follower) ?? report.Source;
+        string followed = report.Source;
         bool hearsReplica = follower.Heard.Any(source => source.Role != FeedRole.Logger && !source.Who.IsPreferred);
         ILookup<bool, string> isNear = members.Where(member => member.TransferAddress.Length > 0)
             .OrderBy(member => SourceOrder.RankOf(
@@ -149,18 +145,6 @@ internal sealed class ArchiveLoop(
         // Only its catalog names the slots of a shard, which readers need to wait for its first topic.
         _client.AsksEmptySources = archive.LastId == 0 && reads.Shards.Others.Count > 0;
         return _worker!.Work(CheckDivergence() ? ArchiveSources.None : _sources, view.Extent!.Limit.Index);
-    }
-
-    // The messages do not join a trial of the replicas. A new stream begins with a large window, which would fill the
-    // link for longer than the trial lasts.
-    private string? FollowedByMessages(LogFollower follower)
-    {
-        FeedSource? upstream = follower.Heard.FirstOrDefault(source => source.IsUpstream);
-        if (upstream is null || upstream.HasWrongChain)
-            _upstreamAtMicros = null;
-        else if (upstream == follower.Followed)
-            _upstreamAtMicros = clock.MonotonicMicros;
-        return clock.MonotonicMicros - _upstreamAtMicros < TrialMicros ? upstream!.Who.Id : null;
     }
 
     private void CompareSources(IReadOnlyList<FollowSource> members, string followed)

@@ -90,8 +90,8 @@ internal sealed class ArchiveWorker
         _stream = new ArchiveStream(parts, Catalogs, stream, clusterId);
         _refill = new ArchiveRefill(parts, Losses);
         Mirror = new ArchiveMirror(parts, Catalogs, _stream);
-        _fitness = new SourceFitness(Mirror, parts.Clock);
-        Catalogs.Taken = (source, catalog) => _fitness.Note(source, catalog, isChosen: true);
+        _fitness = new SourceFitness(_archive, parts.Clock);
+        Catalogs.Taken = _fitness.Note;
         Choice = new ArchiveChoice(parts, Catalogs, _stream, Mirror, _fitness);
         Repair = new ArchiveRepair(parts);
         _scrub = new ExtentScrub(

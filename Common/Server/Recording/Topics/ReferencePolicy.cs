@@ -52,11 +52,9 @@ internal sealed class ReferencePolicy(IClock clock)
     {
         LogFollower follower = recorder.Follower;
         _isAtGap = follower.State == FollowerState.Gap;
-        // A long record may take minutes to cross a thin link, and an upstream is left in time if it stands still.
-        bool canLeaveUpstream = follower.Heard.Any(source => source.Role != FeedRole.Logger)
-            && follower.Heard.Any(source => source.Role == FeedRole.Logger && source.Who.Id == follower.Source);
         bool isDiskBehind = isDiskFull || follower.Position.Index > recorder.DurableIndex;
-        _expectsRecords = (follower.IsReceiving() || canLeaveUpstream) && !isDiskBehind;
+        // A long record may take minutes to cross a thin link.
+        _expectsRecords = follower.IsReceiving() && !isDiskBehind;
     }
 
     /// <summary>Takes the newest extent of the log, and whether messages wait for more.</summary>

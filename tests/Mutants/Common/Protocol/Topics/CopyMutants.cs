@@ -18,10 +18,10 @@ internal static class CopyMutants
         FedUpstreamRejoined = false,
         // A Logger that hears its upstream takes itself to be in touch with the cluster.
         UpstreamsVouch = false,
-        // The messages leave the upstream whenever the log does, even for a moment.
-        MessagesJoinTrials = false,
-        // An upstream that does not call itself cut off is up to date.
-        UpstreamIndexIgnored = false,
+        // An open stream stays where it is when the log moves to another source.
+        MessagesStayBehindLog = false,
+        // After a trial of the replicas, the stream stays there until a long chunk has ended.
+        LongChunksOutlastTrials = false,
         // A replica is left because its heartbeats wait behind its records.
         QueuedFeedLeft = false,
         // Heartbeats that lack a record for five seconds prove that the cluster has lost it.
