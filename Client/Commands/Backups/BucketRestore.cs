@@ -29,7 +29,9 @@ internal sealed class BucketRestore : IDisposable
     private readonly BucketFolder _folder;
     private readonly FolderListing _listing;
     private NodeDirectory? _directory;
+    private MissingParents? _parents;
     private RestorePlan? _downloaded;
+    private Guid? _heir;
 
     /// <summary>Finds the cluster, and lists its folder.</summary>
     /// <param name="address">The bucket.</param>
@@ -79,6 +81,7 @@ internal sealed class BucketRestore : IDisposable
         bool wantsMore = to is null || (to.Index is null && plan.LastMicros < to.TimeMicros);
         if (wantsMore && _listing.WrongLengths.FirstOrDefault(key => LogObject.Parse(key)?.Last > plan.Last) is { } cut)
             throw RestoreCommands.MissingWrites($"{Location}{cut} {BucketErrors.WrongLength}", new LogIndex(plan.Last));
+        _parents = new MissingParents(data);
         NodeDirectory directory = _directory = OpenDirectory(data);
         directory.SetCluster(_cluster.Id, _cluster.ReadStateBase(_root));
         for (int attempt = 1; ; attempt++)
@@ -126,44 +129,49 @@ internal sealed class BucketRestore : IDisposable
         }
     }
 
-    /// <summary>Uploads the messages that only the log has, and refuses a history that still has gaps.</summary>
-    /// <param name="state">The state that is to inherit them.</param>
-    /// <param name="allowsMissing">Whether messages may be missing.</param>
-    public void CompleteHistory(ReplayedState state, bool allowsMissing)
-    {
-        if (!Inheritance.Of(_cluster.Id, state.Store.Topics).Ends.Any())
-            return;
-        StoredMessages stored = ListMessages();
-        using var rebuilt = new RebuiltMessages(
-            stored, state.Store.Topics, new TopicFolder(_directory!.Storage), new ParallelCalls(CallsMax));
-        state.Messages!.Replay(rebuilt);
-        rebuilt.Finish();
-        if (!allowsMissing && HistoryOf(state, stored).Gaps is [var first, ..])
-            throw LoggerRestore.MissingHistory($"nothing was restored, because {first}");
-    }
-
-    /// <summary>Lets the new cluster read the old messages of the bucket, or says that it could.</summary>
+    /// <summary>Lets the new cluster read the old messages of the bucket.</summary>
     /// <param name="state">Its state.</param>
     /// <param name="clusterId">Its id.</param>
-    /// <param name="inherits">Whether that is wanted.</param>
-    public void OfferHistory(ReplayedState state, Guid clusterId, bool inherits)
+    public void CreateHeir(ReplayedState state, Guid clusterId)
+    {
+        var inheritance = Inheritance.Of(_cluster.Id, state.Store.Topics);
+        if (inheritance.Ends.Any())
+            CompleteHistory(state);
+        _heir = clusterId;
+        try
+        {
+            Bequeath(state, inheritance, clusterId);
+        }
+        catch (ChorusException error)
+        {
+            throw new ChorusException(
+                error.ExitCode, error.Code, $"nothing was restored, because -inherit has failed: {error.Message}",
+                error.Cure, error);
+        }
+    }
+
+    /// <summary>Takes that back, because the restore has failed. An heir would keep its messages from expiring.
+    /// </summary>
+    public void RemoveHeir()
+    {
+        if (_heir is not { } heir)
+            return;
+        try
+        {
+            Inheritance.Revoke(_root, _cluster.Id, heir);
+        }
+        catch (Exception error) when (error is ChorusException or OperationCanceledException)
+        {
+            _terminal.Error.WriteLine(
+                $"warning: {Location} may still name the heir {heir}, which keeps its messages from expiring. Delete "
+                    + $"the object heirs/{heir} there, and the folder {heir} beside it");
+        }
+    }
+
+    /// <summary>Says so if the new cluster could inherit older messages than its state has.</summary>
+    public void OfferHistory(ReplayedState state)
     {
         TopicState restored = state.Store.Topics;
-        var inheritance = Inheritance.Of(_cluster.Id, restored);
-        if (inherits)
-        {
-            try
-            {
-                Bequeath(state, inheritance, clusterId);
-                return;
-            }
-            catch (ChorusException error)
-            {
-                throw new ChorusException(
-                    error.ExitCode, error.Code, $"the cluster was restored, but -inherit has failed: {error.Message}",
-                    $"{error.Cure}. Then remove the new data directory, and restore again", error);
-            }
-        }
         StoredMessages stored = ListMessages();
         bool HasOlder(Partition partition) => partition.First > 0
             && !(stored.FirstOf(partition.Topic.Files, partition.Number) >= partition.First);
@@ -179,10 +187,24 @@ internal sealed class BucketRestore : IDisposable
     public void Dispose()
     {
         _server.Dispose();
-        if (_directory is not { } directory)
-            return;
-        directory.Dispose();
-        Directory.Delete(directory.Storage.Location, recursive: true);
+        if (_directory is { } directory)
+        {
+            directory.Dispose();
+            Directory.Delete(directory.Storage.Location, recursive: true);
+        }
+        _parents?.RemoveIfEmpty();
+    }
+
+    // Uploads the messages that only the log has, and refuses a history that still has gaps.
+    private void CompleteHistory(ReplayedState state)
+    {
+        StoredMessages stored = ListMessages();
+        using var rebuilt = new RebuiltMessages(
+            stored, state.Store.Topics, new TopicFolder(_directory!.Storage), new ParallelCalls(CallsMax));
+        state.Messages!.Replay(rebuilt);
+        rebuilt.Finish();
+        if (!state.Messages.AllowsMissing && HistoryOf(state, stored).Gaps is [var first, ..])
+            throw LoggerRestore.MissingHistory($"nothing was restored, because {first}");
     }
 
     private StoredMessages ListMessages()

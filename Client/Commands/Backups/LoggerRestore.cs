@@ -26,7 +26,7 @@ internal sealed class LoggerRestore
     private readonly IStorage _archiveFolder;
     private readonly Terminal _terminal;
     private readonly CancellationToken _stop;
-    private string? _heir;
+    private NewFolder? _heir;
     private string? _heirName;
     private string _listingError = "";
     private FolderArchive? _archiveBeforeReplay;
@@ -54,7 +54,7 @@ internal sealed class LoggerRestore
 
     private string HeirName => _heirName ?? Name;
 
-    private string HeirFolderFlag => $"-logfolder {ShellWord.Of(Path.GetDirectoryName(_heir)!)}";
+    private string HeirFolderFlag => $"-logfolder {ShellWord.Of(Path.GetDirectoryName(_heir!.Location)!)}";
 
     /// <summary>Returns null if a folder is a backup.</summary>
     public static LoggerRestore? Of(string path, Terminal terminal, CancellationToken stop)
@@ -87,25 +87,26 @@ internal sealed class LoggerRestore
     {
         _heirName = name;
         string parent = logFolder is null ? Path.Combine(data, "..") : Path.Combine(_terminal.Folder, logFolder);
-        _heir = NewFolder.FullPathOf(Path.Combine(parent, HeirName));
+        string heir = NewFolder.FullPathOf(Path.Combine(parent, HeirName));
         FlagChecks.Require(
-            !IsWithin(_heir, data) && !IsWithin(data, _heir),
-            $"-inherit: the new Logger's folder {_heir} and -data overlap", "Choose another -data or -logfolder");
-        if (IsWithin(_folder.Location, _heir))
+            !IsWithin(heir, data) && !IsWithin(data, heir),
+            $"-inherit: the new Logger's folder {heir} and -data overlap", "Choose another -data or -logfolder");
+        if (IsWithin(_folder.Location, heir))
         {
             throw ChorusException.Failed(
-                "not_empty", $"-inherit: the folder of the new Logger would be {_heir}, which is being restored",
+                "not_empty", $"-inherit: the folder of the new Logger would be {heir}, which is being restored",
                 "Name another place with -logfolder");
         }
-        if (Path.Exists(_heir) && !(Directory.Exists(_heir) && EmptyFolder.Is(_heir)))
+        if (Path.Exists(heir) && !(Directory.Exists(heir) && EmptyFolder.Is(heir)))
         {
             throw ChorusException.Failed(
-                "not_empty", $"-inherit: {_heir}, the folder of the new Logger, exists and is not empty",
+                "not_empty", $"-inherit: {heir}, the folder of the new Logger, exists and is not empty",
                 "Name another place with -logfolder, or stop its Logger and rename that folder. Existing files are "
                     + "never overwritten");
         }
+        _heir = new NewFolder(heir, "-inherit");
         if (!isDryRun)
-            NewFolder.RefuseUsed(_heir, "-inherit");
+            _heir.RefuseUsed();
     }
 
     /// <summary>Notes which messages the Logger has. Call it before the log is replayed.</summary>
@@ -156,7 +157,7 @@ internal sealed class LoggerRestore
         var restored = new RestoredTopics(state.Store.Topics, _offsets!, state.Messages!.Replay);
         try
         {
-            NewFolder.Build(_heir, "-inherit", unfinished =>
+            _heir.Build(unfinished =>
             {
                 using NodeDirectory directory = NodeDirectory.Open(unfinished, HeirName, isObserver: true);
                 directory.SetCluster(clusterId, state.StateBase);
@@ -177,6 +178,9 @@ internal sealed class LoggerRestore
                 cure, error);
         }
     }
+
+    /// <summary>Removes that folder again, because the restore has failed.</summary>
+    public void RemoveHeir() => _heir?.Remove();
 
     /// <summary>Names what the new cluster lacks.</summary>
     public void Warn(ReplayedState state)
@@ -220,7 +224,7 @@ internal sealed class LoggerRestore
         json["newer_messages"] = _archive is null ? null : JsonOf(_unrestored.Newer);
         json["older_messages"] = _archive is null ? null : JsonOf(_unrestored.Older);
         json["lost_messages"] = _heir is not null && !_hasCreatedHeir ? null : JsonOf(_lost);
-        json["logger_folder"] = _hasCreatedHeir ? _heir : null;
+        json["logger_folder"] = _hasCreatedHeir ? _heir!.Location : null;
     }
 
     private static bool IsWithin(string path, string folder) =>

@@ -219,17 +219,8 @@ internal sealed class RestoreCommands(CommandContext context)
         logger?.Compare(state);
         if (!end.IsChosen && (state.Warning ?? logger?.Shortfall(state)) is { } shortfall)
             throw MissingWrites(shortfall, state.Last.Index);
-        // The history is finished first. A node that started without it could never get it.
-        void PrepareHistory(Guid id)
-        {
-            logger?.CreateHeir(state, id);
-            if (parsed.GetValue(_inherit))
-                bucket?.CompleteHistory(state, messages.AllowsMissing);
-        }
         Guid? clusterId =
-            parsed.GetValue(_dryRun) ? null : RestoredDirectory.Create(data, founder, state, PrepareHistory);
-        if (clusterId is { } made)
-            bucket?.OfferHistory(state, made, parsed.GetValue(_inherit));
+            parsed.GetValue(_dryRun) ? null : Create(data, founder, state, parsed.GetValue(_inherit), bucket, logger);
         logger?.Warn(state);
         if (state.Warning is { } warning)
             context.Terminal.Error.WriteLine($"warning: {warning}");
@@ -264,6 +255,31 @@ internal sealed class RestoreCommands(CommandContext context)
             return ShardPart.AddTo(part, json);
         });
         return ExitCodes.Ok;
+    }
+
+    private static Guid Create(
+        string data, Member founder, ReplayedState state, bool inherits, BucketRestore? bucket, LoggerRestore? logger)
+    {
+        // The history is finished first. A node that started without it could never get it.
+        void PrepareHistory(Guid clusterId)
+        {
+            logger?.CreateHeir(state, clusterId);
+            if (inherits)
+                bucket?.CreateHeir(state, clusterId);
+            else
+                bucket?.OfferHistory(state);
+        }
+
+        try
+        {
+            return RestoredDirectory.Create(data, founder, state, PrepareHistory);
+        }
+        catch
+        {
+            logger?.RemoveHeir();
+            bucket?.RemoveHeir();
+            throw;
+        }
     }
 
     /// <summary>The refusal of a state that is known to lack committed writes.</summary>

@@ -62,6 +62,15 @@ internal sealed class Inheritance
     public static List<Inheritance> HeirsOf(IBucket root, Guid parent) =>
         [.. Read(root, parent, HeirsFolder, ParentFolder)];
 
+    /// <summary>Undoes <see cref="GiveTo"/>, and empties the folder of an heir that has never run.</summary>
+    public static void Revoke(IBucket root, Guid parent, Guid heir)
+    {
+        BucketFolder.Of(root, parent).Delete($"{HeirsFolder}{heir}");
+        var folder = BucketFolder.Of(root, heir);
+        foreach ((string key, _) in folder.List("").ToArray())
+            folder.Delete(key);
+    }
+
     /// <summary>Whether an object of the parent is inherited.</summary>
     public bool Includes(ExtentObject extent) =>
         extent.End <= _ends.GetValueOrDefault((extent.Extent.Files, extent.Extent.Partition));

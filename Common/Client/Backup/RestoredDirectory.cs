@@ -36,7 +36,7 @@ internal static class RestoredDirectory
         state.Store.BeginNewCluster(state.Last.Index, state.RestoredAtMicros);
         // A restore is the way back, so it must not switch the newest version on. The state keeps the one that it has.
         Guid clusterId = ClusterIds.Draw(ClusterIds.FoundingVersionOf(state.ClusterId));
-        NewFolder.Build(path, "-data", unfinished =>
+        new NewFolder(path, "-data").Build(unfinished =>
         {
             using NodeDirectory directory = NodeDirectory.Open(unfinished, founder.Id.Value);
             directory.SetCluster(clusterId, state.StateBase, isFounder: false);
@@ -55,7 +55,7 @@ internal static class RestoredDirectory
 
     /// <summary>Refuses a path that <c>Create</c> would refuse, before the long work that precedes it.</summary>
     /// <exception cref="ChorusException">It has files, or an interrupted restore has left some beside it.</exception>
-    internal static void RefuseUsed(string path) => NewFolder.RefuseUsed(path, "-data");
+    internal static void RefuseUsed(string path) => new NewFolder(path, "-data").RefuseUsed();
 
     /// <summary>The index at which the new cluster begins.</summary>
     /// <remarks>Versions are indexes: see <see cref="VersionFloor"/>.</remarks>

@@ -207,6 +207,41 @@ public sealed class BackupTests : IDisposable
         Assert.Equal(restored, opened.ClusterId);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_restore_leaves_only_the_files_of_a_node_that_was_started_too_early(bool exists)
+    {
+        using RunningReplica a = Start("a", onDisk: false);
+        await WriteAsync(a, 0, 3);
+        string data = Folder("new/n0");
+        if (exists)
+            Directory.CreateDirectory(data);
+        string identity = Path.Combine(data, NodeDirectory.IdentityName);
+
+        Assert.ThrowsAny<IOException>(() => RestoredDirectory.Create(data, Founder, BackUp(a).State, _ =>
+        {
+            Directory.CreateDirectory(data);
+            File.WriteAllText(identity, "of that node");
+        }));
+
+        Assert.Equal([data, identity], Directory.GetFileSystemEntries(Folder("new"), "*", SearchOption.AllDirectories));
+        Assert.Equal("of that node", File.ReadAllText(identity));
+    }
+
+    [Fact]
+    public async Task A_failed_restore_removes_the_parents_that_it_has_made_and_no_other()
+    {
+        using RunningReplica a = Start("a", onDisk: false);
+        await WriteAsync(a, 0, 3);
+        Directory.CreateDirectory(Folder("disk"));
+
+        Assert.Throws<OperationCanceledException>(() => RestoredDirectory.Create(
+            Folder("disk/chorus/data/n0"), Founder, BackUp(a).State, _ => throw new OperationCanceledException()));
+
+        Assert.Empty(Directory.GetFileSystemEntries(Folder("disk")));
+    }
+
     [Fact]
     public async Task A_damaged_snapshot_is_passed_over_where_the_log_leads_on_from_an_older_one()
     {

@@ -429,6 +429,27 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
     }
 
     [Fact]
+    public async Task A_restore_that_cannot_inherit_leaves_nothing_on_the_disk_or_in_the_bucket()
+    {
+        Guid lost;
+        using (var replica = new RunningReplica("a", Folder("a")))
+        {
+            using RunningLogger logger = StartLogger("log0", replica);
+            lost = new Guid((await ClaimedAsync(replica, logger)).ClusterId.Span);
+        }
+        using var proxy = new RefusingProxy(_address.Endpoint!.Port, refused: "/parent/");
+
+        string error = Restore(ExitCodes.Failed, ["-inherit"], "new/b", proxy.Endpoint).Error;
+
+        Assert.Contains("-inherit has failed", error);
+        Assert.False(Directory.Exists(Folder("new")));
+        using var root = new S3Bucket(_address, Key, default);
+        Assert.Empty(Inheritance.HeirsOf(root, lost));
+        Restore(ExitCodes.Ok, ["-inherit"], "new/b");
+        Assert.Single(Inheritance.HeirsOf(root, lost));
+    }
+
+    [Fact]
     public async Task A_logger_that_has_diverged_uploads_no_messages_of_the_new_history()
     {
         HostEndpoint[] ports = FreePorts.Endpoints(5);
@@ -605,15 +626,15 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         return run;
     }
 
-    private ProgramRun Restore(int exitCode, string[] flags, string data = "b")
+    private ProgramRun Restore(int exitCode, string[] flags, string data = "b", string? endpoint = null)
     {
         using var client = new ProgramRun();
         foreach ((string name, string value) in SeaweedServer.Variables)
             client.Set(name, value);
         int code = client.Run(
         [
-            "restore", $"{_address}", "-bucket-endpoint", seaweed.Server.Endpoint, "-data", Folder(data), "-id", "b",
-            .. flags,
+            "restore", $"{_address}", "-bucket-endpoint", endpoint ?? seaweed.Server.Endpoint, "-data", Folder(data),
+            "-id", "b", .. flags,
         ]);
         Assert.True(code == exitCode, client.Out + client.Error);
         return client;

@@ -45,7 +45,7 @@ public sealed class PrivatePathsTests : IDisposable
             File.SetUnixFileMode(Directory.CreateDirectory(In(name)).FullName, Mode(before));
 
         NodeDirectory.Open(In("data"), "a").Dispose();
-        NewFolder.Build(In("restored"), "-data", path => NodeDirectory.Open(path, "a").Dispose());
+        new NewFolder(In("restored"), "-data").Build(path => NodeDirectory.Open(path, "a").Dispose());
 
         Assert.Equal(Mode(after), File.GetUnixFileMode(In("data")));
         Assert.Equal(Mode(after), File.GetUnixFileMode(In("restored")));

@@ -222,7 +222,7 @@ public sealed class LoggerRestoreTests : IDisposable
 
         Assert.Equal(ExitCodes.Corruption, _program.Run(["restore", .. words]));
         Assert.Contains("add -allow-missing", _program.Error);
-        Assert.Empty(Directory.GetFileSystemEntries(Folder("new")));
+        Assert.False(Directory.Exists(Folder("new")));
 
         Assert.False((bool)Restore([.. words, "-allow-missing"])["complete"]!);
         Assert.Equal("log7", LogFolder.Open(Folder("new/log7")).Identity!.NodeId);
@@ -403,6 +403,21 @@ public sealed class LoggerRestoreTests : IDisposable
         Assert.NotEqual(ExitCodes.Ok, code);
         Assert.Contains("-inherit has failed", _program.Error);
         Assert.False(Directory.Exists(Folder("n0")));
+    }
+
+    [LinuxFact]
+    public async Task A_restore_that_fails_at_its_last_step_takes_the_inherited_folder_away_again()
+    {
+        await RecordFilesAsync(1);
+        // The new Logger's folder thus takes the name that the data directory is to get at the end.
+        Directory.CreateSymbolicLink(Folder("alias"), _program.Folder);
+        string[] before = [.. Directory.GetFileSystemEntries(_program.Folder).Order()];
+
+        int code = _program.Run(
+            "restore", "log0", "-data", "new/n0", "-id", "n0", "-inherit", "-logfolder", "alias/new/n0");
+
+        Assert.NotEqual(ExitCodes.Ok, code);
+        Assert.Equal(before, Directory.GetFileSystemEntries(_program.Folder).Order());
     }
 
     [Fact]
