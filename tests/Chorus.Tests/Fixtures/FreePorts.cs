@@ -17,6 +17,17 @@ internal static class FreePorts
 
     public static int[] Take(int count) => [.. Enumerable.Range(0, count).Select(_ => Blocks.Take(1))];
 
+    /// <summary>The first of some free ports in a row.</summary>
+    public static int TakeRow(int count)
+    {
+        while (true)
+        {
+            int[] ports = Take(count);
+            if (ports.SequenceEqual(Enumerable.Range(ports[0], count)))
+                return ports[0];
+        }
+    }
+
     public static HostEndpoint[] Endpoints(int count) =>
         [.. Take(count).Select(port => new HostEndpoint("127.0.0.1", port))];
 }

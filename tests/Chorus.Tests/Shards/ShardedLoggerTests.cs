@@ -21,9 +21,9 @@ public sealed class ShardedLoggerTests
         LoggerCluster home = RunningLogger.Cluster("log", Path.Combine(folder.Path, "log"), join);
         home = home with
         {
-            PeerEndpoint = home.PeerEndpoint with { Port = ThreePorts() },
-            TransferEndpoint = home.TransferEndpoint with { Port = ThreePorts() },
-            FeedEndpoint = home.FeedEndpoint with { Port = ThreePorts() },
+            PeerEndpoint = home.PeerEndpoint with { Port = FreePorts.TakeRow(3) },
+            TransferEndpoint = home.TransferEndpoint with { Port = FreePorts.TakeRow(3) },
+            FeedEndpoint = home.FeedEndpoint with { Port = FreePorts.TakeRow(3) },
         };
         var options = new LoggerHostOptions { Clusters = [home], FollowsShards = true };
         await using var client = new KvClient(Waiting.PatientOptions(store.Home.ClientAddress));
@@ -94,16 +94,6 @@ public sealed class ShardedLoggerTests
             async () => (await client.SetAsync(atB, "x")).IsOk && watch.TryReceive(TimeSpan.FromSeconds(0.2), out _),
             "the watch has a change of the other group");
         Assert.Equal(2, warnings.Count(" only group "));
-    }
-
-    // The first of three free ports in a row.
-    private static int ThreePorts()
-    {
-        while (true)
-        {
-            if (FreePorts.Take(3) is [var first, _, var last] && last == first + 2)
-                return first;
-        }
     }
 
     private sealed class Warnings : ILoggerFactory, ILogger
