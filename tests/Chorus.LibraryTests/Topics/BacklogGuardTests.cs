@@ -57,6 +57,7 @@ public sealed class BacklogGuardTests : IDisposable
         Assert.Equal(Code.Refused, refused.Code);
         Assert.Equal(
             $"{holder.Name} may hold the last copy of trimmed messages that the Logger log lacks", refused.Message);
+        Assert.DoesNotContain("accept-loss", refused.Cure);
         Assert.EndsWith($"Client members {verb} {holder.Name} -i-accept-data-loss", refused.Cure);
         Assert.Equal(Code.Ok, Decide(Change(action, holder, acceptsDataLoss: true)).Code);
     }
@@ -137,7 +138,12 @@ public sealed class BacklogGuardTests : IDisposable
             holder.Stop();
         Cluster.Run(6_000);
 
-        Assert.Equal(code, Decide(Change(Action.Remove, holder)).Code);
+        Response response = Decide(Change(Action.Remove, holder));
+
+        Assert.Equal(code, response.Code);
+        // If the gap is final, to wait for the Logger would never end.
+        const string Advice = "If log reports a loss that is final, run Client topic accept-loss";
+        Assert.Equal(isSilent, response.Cure.Contains(Advice, StringComparison.Ordinal));
     }
 
     [Fact]
