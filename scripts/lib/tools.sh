@@ -35,7 +35,7 @@ has() {
     frameworks) has postgresql && has node && "$frameworks/bin/python" -c 'import pytest, sqlalchemy' && [ -x "$jest/node_modules/.bin/jest" ] ;;
     wheel) /usr/bin/python3 -c 'import setuptools.config.pyprojecttoml, wheel, pip' ;;
     nginx) command -v nginx || [ -x /usr/sbin/nginx ] ;;
-    browser) has chromium && has nginx && has kcat && has openssl && has libzmq && /usr/bin/python3 -c 'import jwt, cryptography' ;;
+    browser) has chromium && has nginx && has seaweedfs && has kcat && has openssl && has libzmq && /usr/bin/python3 -c 'import jwt, cryptography' ;;
     seaweedfs) [ -x "$seaweedfs/bin/weed" ] ;;
     minio) has namespaces && [ -x "$minio/bin/minio" ] ;;
     namespaces) [ "$(id -u)" = 0 ] && command -v tc && unshare -n true ;;
@@ -96,7 +96,7 @@ install_tool() {
       micromamba create -y -p "$kubernetes" --override-channels -c conda-forge \
         kubernetes-server kubernetes-client etcd docker-compose ;;
     image-tools) apt_install buildah debootstrap jq && { has kubernetes || install_tool kubernetes; } ;;
-    browser) apt_install chromium nginx-light kcat openssl python3-jwt python3-cryptography ;;
+    browser) bring seaweedfs && apt_install chromium nginx-light kcat openssl python3-jwt python3-cryptography ;;
     emulator) apt_install qemu-system-x86 debootstrap e2fsprogs openssh-client gcc libc6-dev && apt-get update ;;
     docker-engine) bring image-tools && apt_install docker.io tini ;;
     containers) bring minio linker && apt_install systemd-container debootstrap openssh-client faketime ;;

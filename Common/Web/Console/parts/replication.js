@@ -15,12 +15,16 @@ function hueOf(node) {
   return node.kind === "observer" ? "violet" : "blue";
 }
 
-const lacksMessages = (node) => node.kind === "observer" && (node.lag_seconds === null || node.lag_seconds >= 1);
+/** For a member that has the whole log. A Logger may still lack messages. */
+function messageLagText({ kind, lag_seconds: seconds }) {
+  if (kind === "observer" && seconds === null) return "copying messages";
+  return kind === "observer" && seconds >= 1 ? `messages ${duration(seconds)} late` : "up to date";
+}
 
 function lagText(node) {
   if (!node.answers) return node.last ? `last seen at entry ${whole(node.last)}` : "";
   if (node.state === "leader" || node.lag_entries === null) return `entry ${whole(node.last)}`;
-  if (node.lag_entries === 0) return lacksMessages(node) ? "copying messages" : "up to date";
+  if (node.lag_entries === 0) return messageLagText(node);
   return `${whole(node.lag_entries)} behind${node.lag_seconds ? `, ${duration(node.lag_seconds)}` : ""}`;
 }
 
