@@ -37,9 +37,10 @@ internal sealed class RecordTarget(KvStateMachine store, SlotTarget? image = nul
     /// <exception cref="ChorusException">It has.</exception>
     internal static void RequireShardMap(KvStateMachine state, ReadOnlySpan<byte> command)
     {
+        // A cluster that is about to join gets a switch of its version that names it, and that has no slot.
         if (state.Shards.Table is not null || (ShardCommand.TryReadStep(command, out ShardStep? step, out _)
             ? step.Kind is ShardStep.Types.Kind.Init or ShardStep.Types.Kind.Join
-            : new StoreCommand(command).Route.Group == 0))
+            : new StoreCommand(command) is { IsRouted: false } or { Route.Group: 0 }))
             return;
         throw ChorusException.Failed(
             "no_shard_map",
