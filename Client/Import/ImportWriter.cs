@@ -39,7 +39,7 @@ internal sealed class ImportWriter
         Write write = earlier?.TryAdd(edit) is { } number
             ? new Write(line, edit.Key, earlier, number)
             : new Write(line, edit.Key, new KeyWrites(_cluster, edit, earlier), Number: 0);
-        _window.Add(write, write.Group.Request, KeyWrites.LengthOf(edit), key);
+        _window.Add(write, write.Group.Request, edit.Key.Length + edit.Value.Length, key);
     }
 
     /// <summary>Waits for all writes.</summary>

@@ -1,28 +1,25 @@
 using Chorus.Client.Commands;
 using Chorus.Common.Client;
-using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Import;
 
 /// <summary>
-/// Consecutive entries of a dump for one key. Those that gather while an earlier write of that key is under way are
-/// sent as one edit, so that a frequent key does not cost a round trip for each entry.
+/// Consecutive entries of a dump for one key. Of those that gather while an earlier write of that key is under way,
+/// only the last is sent, so that a frequent key does not cost a round trip for each entry.
 /// </summary>
+/// <remarks>
+/// One edit with all of them would give several values of a key one version, which watchers cannot tell apart.
+/// </remarks>
 internal sealed class KeyWrites
 {
-    // An entry that would exceed this is sent later.
-    private const int BytesMax = 256 << 10;
-
     private readonly List<KeyEdit> _edits;
     private readonly List<ClientResult> _results = [];
-    private int _bytes;
     private bool _isSent;
 
     /// <summary>Sends an entry as soon as the earlier ones for its key have been set.</summary>
     public KeyWrites(ClusterAccess cluster, KeyEdit first, KeyWrites? earlier)
     {
         _edits = [first];
-        _bytes = LengthOf(first);
         Request = SendAsync(cluster, earlier);
     }
 
@@ -31,17 +28,13 @@ internal sealed class KeyWrites
 
     private bool HasSetAll => _results.Count == _edits.Count && _results[^1].IsSuccess;
 
-    /// <summary>The bytes of an entry's key and value.</summary>
-    public static int LengthOf(KeyEdit edit) => edit.Key.Length + edit.Value.Length;
-
-    /// <summary>Adds the next entry for the key, and returns its number; null if it must be sent later.</summary>
+    /// <summary>Adds the next entry for the key, and returns its number; null if the write has begun.</summary>
     public int? TryAdd(KeyEdit edit)
     {
         lock (_edits)
         {
-            if (_isSent || _edits.Count == KvEditView.StepsMax || _bytes + LengthOf(edit) > BytesMax)
+            if (_isSent)
                 return null;
-            _bytes += LengthOf(edit);
             _edits.Add(edit);
             return _edits.Count - 1;
         }
@@ -49,6 +42,12 @@ internal sealed class KeyWrites
 
     /// <summary>The result of an entry, once <see cref="Request"/> has ended; null if it was not sent.</summary>
     public ClientResult? ResultOf(int number) => number < _results.Count ? _results[number] : null;
+
+    // A plain set works with every store and version.
+    private static ValueTask<ClientResult> SetAsync(ClusterAccess cluster, KeyEdit edit) =>
+        edit is { Flags: 0, Expires: null, Lifetime: null }
+            ? cluster.SetAsync(edit.Key, edit.Value)
+            : cluster.EditAsync(edit);
 
     private async Task SendAsync(ClusterAccess cluster, KeyWrites? earlier)
     {
@@ -59,19 +58,19 @@ internal sealed class KeyWrites
         // The import ends there. A write whose outcome is unknown could also still replace these.
         if (earlier is { HasSetAll: false })
             return;
-        if (_edits.Count > 1 && await cluster.EditAsync(_edits).ConfigureAwait(false) is { IsRefused: false } result)
+        ClientResult last = await SetAsync(cluster, _edits[^1]).ConfigureAwait(false);
+        if (!last.IsRefused)
         {
-            _results.AddRange(Enumerable.Repeat(result, _edits.Count));
+            _results.AddRange(Enumerable.Repeat(last, _edits.Count));
             return;
         }
-        foreach (KeyEdit edit in _edits)
+        // The entries before the first one that is refused must stay.
+        foreach (KeyEdit edit in _edits.SkipLast(1))
         {
-            // A plain set works with every store and version.
-            _results.Add(await (edit is { Flags: 0, Expires: null, Lifetime: null }
-                ? cluster.SetAsync(edit.Key, edit.Value)
-                : cluster.EditAsync(edit)).ConfigureAwait(false));
+            _results.Add(await SetAsync(cluster, edit).ConfigureAwait(false));
             if (!_results[^1].IsSuccess)
                 return;
         }
+        _results.Add(last);
     }
 }

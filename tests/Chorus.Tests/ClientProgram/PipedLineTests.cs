@@ -61,7 +61,7 @@ public sealed class PipedLineTests(PipedLineTests.Server server) : IClassFixture
     }
 
     [Fact]
-    public void The_entries_that_wait_for_a_key_share_a_write_and_all_stay_in_its_history()
+    public void Of_the_entries_that_wait_for_a_key_only_the_last_is_written()
     {
         int writes = 0;
         using ProgramRun program = Through(send => Reversed(
@@ -76,13 +76,8 @@ public sealed class PipedLineTests(PipedLineTests.Server server) : IClassFixture
 
         Assert.Equal(0, Run(program, dump, "import"));
 
-        Assert.Equal(("201 keys set\n", 4), (program.Out, writes));
-        Assert.Equal(
-            Enumerable.Range(0, 200).Select(i => $"{i}"),
-            Store.Run("watch", "often/0", "-exact", "-from", "1", "-to", "0s", "-o", "json")
-                .Split('\n', StringSplitOptions.RemoveEmptyEntries)
-                .Select(line => $"{JsonNode.Parse(line)!["value"]}"));
-        Assert.Equal("199\n", Store.Run("get", "often/0", "-at", "0s"));
+        Assert.Equal(("201 keys set\n", 3), (program.Out, writes));
+        Assert.Equal("199\n", Store.Run("get", "often/0"));
     }
 
     [Fact]
@@ -92,7 +87,7 @@ public sealed class PipedLineTests(PipedLineTests.Server server) : IClassFixture
         var refusal = new ClientResult(Code.TooLarge, default, 0, "too large", "");
         using ProgramRun program = Through(send => Reversed(
             (isWrite, command) => IsBad(command) ? new(refusal) : send(isWrite, command), count: 2));
-        string dump = LinesOf(6, i => $$"""{"key":"partly/{{i / 5}}","value":"{{(i == 3 ? "BAD" : i)}}"}""");
+        string dump = LinesOf(6, i => $$"""{"key":"partly/{{i / 5}}","value":"{{(i is 3 or 4 ? "BAD" : i)}}"}""");
 
         Assert.NotEqual(0, Run(program, dump, "import"));
 
