@@ -24,15 +24,18 @@ internal static class SeparateOutcomes
     public static async Task<Problem?[]> WaitAsync(Task[] parts, bool isSharded)
     {
         Task ended = Task.WhenAll(parts);
-        if (isSharded)
+        // A part that has failed at once has reached no shard, and says nothing about how long they take.
+        Task[] sent = Array.FindAll(parts, part => !part.IsFaulted);
+        if (isSharded && sent.Length > 0)
         {
             long start = Stopwatch.GetTimestamp();
-            await Task.WhenAny(parts).ConfigureAwait(false);
+            await Task.WhenAny(sent).ConfigureAwait(false);
             ended = ended.WaitAsync(Stopwatch.GetElapsedTime(start) + Patience);
         }
         await ended.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         Problem?[] problems = Array.ConvertAll(parts, ProblemOf);
-        return problems.All(IsOutage) ? throw new ProblemException(problems[0]!) : problems;
+        // The higher status is that of an unknown outcome, which one part is enough for.
+        return problems.All(IsOutage) ? throw new ProblemException(problems.MaxBy(one => one!.Status)!) : problems;
     }
 
     /// <summary>Writes a problem in the place of a result.</summary>

@@ -4,6 +4,8 @@ using System.Text;
 using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
+using Chorus.Doors;
+using Chorus.Web;
 
 namespace Chorus.Tests.Shards;
 
@@ -37,6 +39,30 @@ public sealed class SeparateCallTests
             Assert.True(write!["code"] is null ? ShardOf(key) == home : $"{write["code"]}" == "outcome_unknown");
         }
     }
+
+    [Fact]
+    public async Task An_outage_says_that_nothing_was_done_only_if_that_holds_for_every_part()
+    {
+        ProblemException outage = await Assert.ThrowsAsync<ProblemException>(
+            () => SeparateOutcomes.WaitAsync([Failed(503), Failed(504), Failed(503)], isSharded: false));
+
+        Assert.Equal(504, Problem.Of(outage)!.Status);
+    }
+
+    [Fact]
+    public async Task An_invalid_part_does_not_shorten_the_wait_for_a_slow_shard()
+    {
+        using var slow = new CancellationTokenSource(TimeSpan.FromMilliseconds(600));
+        var answered = new TaskCompletionSource();
+        slow.Token.Register(answered.SetResult);
+
+        Problem?[] problems = await SeparateOutcomes.WaitAsync([Failed(400), answered.Task], isSharded: true);
+
+        Assert.Equal([400, null], problems.Select(problem => problem?.Status));
+    }
+
+    private static Task Failed(int status) =>
+        Task.FromException(new ProblemException(new Problem(status, "code", "Title", "cause", "Cure")));
 
     private static JsonArray Sets(string[] keys, string value) =>
     [
