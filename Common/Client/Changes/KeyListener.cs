@@ -178,10 +178,11 @@ internal sealed class KeyListener : IDisposable
         // At a client port each record has one step, so more may always follow.
         IsInTransaction = changes.Length > 1
             || (_clientPorts is not null && command.Operation == KvCommand.Types.Operation.Edit);
-        foreach (KeyChange change in changes)
+        // A key is reported once for each command, so with what its last step has left.
+        for (int step = changes.Length - 1; step >= 0; step--)
         {
-            if (change.Key.Span.SequenceEqual(key))
-                return change with { HasMore = false, Cursor = FeedCursor.Behind(ClusterId, reader.Header) };
+            if (changes[step].Key.Span.SequenceEqual(key))
+                return changes[step] with { HasMore = false, Cursor = FeedCursor.Behind(ClusterId, reader.Header) };
         }
         return Garbage();
     }
