@@ -98,7 +98,10 @@ public sealed class KeyChangeReader(Guid clusterId)
         HeldBytes += held.Bytes;
         _held.Enqueue(held);
         if (command.IsRelative)
+        {
+            held.IsLikePlainSet = IsJoinedPuts(bytes);
             _undecided.Enqueue(held);
+        }
         else
             held.Outcome = Outcome.Applied;
         while (HeldBytes > HeldBytesMax && _undecided.Count > 0)
@@ -148,6 +151,18 @@ public sealed class KeyChangeReader(Guid clusterId)
         header.CommandVersion <= CommandVersions.Newest
         || (CommandPayload.TryRead(header.Kind, payload, out ReadOnlySpan<byte> command)
             && CommandVersions.IsEffectOnKeysKnown(command));
+
+    private static bool IsJoinedPuts(ReadOnlySpan<byte> bytes)
+    {
+        if (new StoreCommand(bytes) is not { IsJoined: true, IsTransaction: false })
+            return false;
+        for (var steps = new KvEditReader(bytes); steps.Read();)
+        {
+            if (steps.Step is not { Edit: KvEdit.Put, HasCondition: false })
+                return false;
+        }
+        return KvCommandView.IsEdit(bytes);
+    }
 
     private bool NamesPrefix(ReadOnlySpan<byte> bytes, in KvCommandView command)
     {
@@ -225,7 +240,11 @@ public sealed class KeyChangeReader(Guid clusterId)
         Decide(isApplied ? Outcome.Applied : Outcome.Refused);
     }
 
-    private void Decide(Outcome outcome) => _undecided.Dequeue().Outcome = outcome;
+    private void Decide(Outcome outcome)
+    {
+        Held oldest = _undecided.Dequeue();
+        oldest.Outcome = outcome == Outcome.Unknown && oldest.IsLikePlainSet ? Outcome.Applied : outcome;
+    }
 
     private sealed class Held(FeedCursor before, FeedCursor behind, KeyChange[] changes, ShardStep? step = null)
     {
@@ -243,6 +262,9 @@ public sealed class KeyChangeReader(Guid clusterId)
             ?? changes.Sum(change => (long)BytesBeside + change.Key.Length + change.Value.Length);
 
         public Outcome Outcome { get; set; }
+
+        /// <summary>Whether it joins sets without conditions, which need no note of their outcome to count.</summary>
+        public bool IsLikePlainSet { get; set; }
 
         public RecordHeader Header { get; init; }
     }

@@ -1,10 +1,14 @@
 using Chorus.Common.Client;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Doors;
 
 /// <summary>Consecutive <c>get</c>, <c>gets</c> and <c>mg</c> commands, whose keys are read at one index.</summary>
 internal sealed class GetRun(MemcachedSession session) : IRequestRun
 {
+    // The size of a response is known only when it has arrived, too late for the budget. Larger values are read singly.
+    private const int BytesMax = 1 << 20;
+
     private readonly List<ReadOnlyMemory<byte>> _keys = [];
     private readonly List<Retrieval> _requests = [];
 
@@ -31,7 +35,8 @@ internal sealed class GetRun(MemcachedSession session) : IRequestRun
         KeyReads reads;
         try
         {
-            reads = await session.Store.ReadManyAsync(_keys).ConfigureAwait(false);
+            reads = await session.Store.Queries(ReadMode.Server, CancellationToken.None).ReadManyAsync(_keys, BytesMax)
+                .ConfigureAwait(false);
         }
         catch (ClientException failure)
         {

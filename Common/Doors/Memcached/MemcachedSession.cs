@@ -66,6 +66,7 @@ internal sealed class MemcachedSession
     private readonly TrustedTokens? _tokens;
     private MemcachedGuard? _guard;
     private bool _hasSpokenText;
+    private bool _hasLoggedLoss;
 
     public MemcachedSession(
         DoorConnection connection, KvClient store, MemcachedOptions options, DoorCounters counters, RecentReads reads,
@@ -147,7 +148,9 @@ internal sealed class MemcachedSession
         {
             IsOver = true;
             Interlocked.Increment(ref _counters.LostWrites);
-            _logger.WriteLost("-memcached", line);
+            if (!_hasLoggedLoss)
+                _logger.WriteLost("-memcached", line);
+            _hasLoggedLoss = true;
         }
         else
             _connection.Write($"{line}\r\n");

@@ -256,6 +256,24 @@ public sealed class EditTests
         Assert.Equal((4u, _time / Second + 1), (c.Flags, c.Expires!.Value.ToUnixTimeSeconds()));
     }
 
+    [Theory]
+    [InlineData(KvPresence.Any, true)]
+    [InlineData(KvPresence.Absent, false)]
+    public void Joined_sets_are_certain_without_a_note_of_their_outcome_unless_one_has_a_condition(
+        KvPresence presence, bool expected)
+    {
+        var reader = new KeyChangeReader(Guid.Empty);
+        KvCommand sets = KeyEdit.ToCommand([Edit("a", "1"), Edit("b", "2") with { Presence = presence }]);
+        sets.Joined = true;
+        reader.Add(Header(1), Google.Protobuf.MessageExtensions.ToByteArray(sets));
+        var later = new CommandOutcomes { From = 2, Until = 2 };
+
+        reader.Add(Header(2) with { Kind = RecordKind.NoOp }, Google.Protobuf.MessageExtensions.ToByteArray(later));
+
+        Assert.True(reader.TryTake(out _, out bool isCertain));
+        Assert.Equal(expected, isCertain);
+    }
+
     private static KeyChange Take(KeyChangeReader reader)
     {
         Assert.True(reader.TryTake(out KeyChange? change, out bool isCertain) && isCertain);

@@ -32,6 +32,27 @@ public sealed class MemcachedPipelineTests
     }
 
     [Fact]
+    public async Task A_watch_of_a_feed_gets_each_joined_set_and_of_a_transaction_the_last_value_of_a_key()
+    {
+        using RunningServer server = await StartAsync();
+        using var line = new TextLine(_port);
+        await using var client = new KvClient(Waiting.PatientOptions(server.ClientAddress));
+        Status status = (await client.Client.StatusAsync(server.ClientAddress))!;
+        using var watch = new KeyWatch(new Guid(status.ClusterId.Span), [status.FeedAddress], "k"u8);
+        Waiting.Until(() => !watch.TryReceive(TimeSpan.FromMilliseconds(50), out _) && watch.IsHeard, "a connection");
+        var put = new KeyEdit("k1"u8.ToArray());
+
+        line.Ask("set k1 0 0 1\r\na\r\nset k2 0 0 1\r\nb\r\n", "STORED\r\nSTORED\r\n");
+        await client.EditAsync([put with { Value = "c"u8.ToArray() }, put with { Value = "d"u8.ToArray() }]);
+
+        foreach (string value in (string[])["a", "b", "d"])
+        {
+            Assert.True(watch.TryReceive(Waiting.Patience, out KeyChange? change));
+            Assert.Equal(value, Encoding.ASCII.GetString(change!.Value.Span));
+        }
+    }
+
+    [Fact]
     public async Task Values_that_were_set_alone_get_versions_when_they_are_read_together()
     {
         using RunningServer server = await StartAsync();
@@ -171,16 +192,28 @@ public sealed class MemcachedPipelineTests
         using var connection = new TcpClient("127.0.0.1", _port);
         using var lines = new StreamReader(connection.GetStream());
         using var patience = new CancellationTokenSource(2 * Waiting.Patience);
-        string sets = string.Concat(Enumerable.Range(0, keys).Select(number => $"set k{number:d5} 0 0 1\r\nx\r\n"));
-        Task sending = lines.BaseStream.WriteAsync(Encoding.ASCII.GetBytes(sets), patience.Token).AsTask();
+        var interrupted = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        async Task SendAsync()
+        {
+            foreach (int[] part in Enumerable.Range(0, keys).Chunk(keys / 2))
+            {
+                string sets = string.Concat(part.Select(number => $"set k{number:d5} 0 0 1\r\nx\r\n"));
+                await lines.BaseStream.WriteAsync(Encoding.ASCII.GetBytes(sets), patience.Token);
+                // The first half may be done before the leader dies.
+                await interrupted.Task;
+            }
+        }
+        Task sending = SendAsync();
         List<string> answers = [];
         try
         {
             while (answers.Count < keys && await lines.ReadLineAsync(patience.Token) is { } answer)
             {
                 answers.Add(answer);
-                if (answers.Count == 1)
-                    afterFirstAnswer();
+                if (answers.Count > 1)
+                    continue;
+                afterFirstAnswer();
+                interrupted.SetResult();
             }
             await sending;
         }
