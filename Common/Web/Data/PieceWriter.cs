@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Diagnostics;
+using System.Globalization;
 using System.IO.Pipelines;
 using System.Net.Sockets;
 using System.Text;
@@ -67,6 +68,17 @@ internal sealed class PieceWriter
         else
             _unflushedBytes += (int)Encoding.UTF8.GetBytes(text, _output);
     }
+
+    public void Write(ulong number)
+    {
+        const int DigitsMax = 20;
+        number.TryFormat(_output.GetSpan(DigitsMax), out int length, provider: CultureInfo.InvariantCulture);
+        _output.Advance(length);
+        _unflushedBytes += length;
+    }
+
+    /// <summary>Writes a few bytes that need no escapes.</summary>
+    public void WriteAscii(ReadOnlySpan<byte> bytes) => Append(bytes);
 
     /// <summary>Writes whole characters of UTF-8.</summary>
     public async ValueTask WriteAsync(ReadOnlyMemory<byte> bytes)

@@ -1,31 +1,52 @@
 using Chorus.Common.Client;
+using Microsoft.AspNetCore.Http;
 
 namespace Chorus.Web;
 
 /// <summary>Writes the server-sent events of a stream of messages, and knows which position its client has.</summary>
 /// <param name="writer">The body of the response.</param>
 /// <param name="textOf">Makes the id of an event.</param>
-internal sealed class MessageEvents(PieceWriter writer, Func<TopicCursor, string> textOf)
+/// <param name="wantsSparseIds">See <see cref="WantsSparseIds"/>.</param>
+internal sealed class MessageEvents(PieceWriter writer, Func<TopicCursor, string> textOf, bool wantsSparseIds)
 {
     // A keep-alive waits this long for the current step of a scan, after which it can carry the position.
     private static readonly TimeSpan ScanGrace = TimeSpan.FromSeconds(2);
 
-    // The progress of the last id. Keeping its text would leave one more object for each stream to the collector.
+    // Of the cursor that the client has. Keeping its text would leave one more object for each stream to the collector.
     private ulong? _sentProgress;
+    private (ulong TopicId, CursorOrigin Origin) _sentKind;
 
     /// <summary>Whether the stream has begun, with a position or a keep-alive.</summary>
     public bool HasBegun { get; private set; }
 
+    /// <summary>
+    /// Whether the client advances its cursor itself, so that a message needs no id if no other partition has moved.
+    /// </summary>
+    /// <remarks>Older servers ignore this header, and a page of another origin may send it without asking.</remarks>
+    public static bool WantsSparseIds(HttpRequest request) =>
+        request.Headers.Accept.ToString().Contains("ids=sparse", StringComparison.Ordinal);
+
     /// <summary>Writes an event up to its data.</summary>
-    public void BeginMessage(TopicCursor after)
+    /// <param name="ids">Its cursor has passed the message, and its origin is marked.</param>
+    /// <param name="progressBefore">That of the cursor before it passed the message.</param>
+    public void BeginMessage(PageIds ids, ulong progressBefore)
     {
-        _sentProgress = after.Progress;
-        writer.Write($"id: {textOf(after)}\ndata: ");
+        TopicCursor cursor = ids.Cursor;
+        // Offsets only grow, so the client had all of the same ones if it had the same sum.
+        bool isImplied = _sentProgress == progressBefore && _sentKind == (cursor.TopicId, cursor.Origin);
+        NoteSent(cursor, ids.Progress);
+        if (!wantsSparseIds || !isImplied || cursor.Offsets.Length == 1)
+        {
+            writer.WriteAscii("id: "u8);
+            ids.WriteTo(writer);
+            writer.WriteAscii("\n"u8);
+        }
+        writer.WriteAscii("data: "u8);
     }
 
     public void WriteGap(Problem gap, TopicCursor after)
     {
-        _sentProgress = after.Progress;
+        NoteSent(after, after.Progress);
         writer.Write($"event: gap\nid: {after}\ndata: {gap.ToJson()}\n\n");
     }
 
@@ -40,8 +61,8 @@ internal sealed class MessageEvents(PieceWriter writer, Func<TopicCursor, string
     {
         if (cursor is null || cursor.Progress == _sentProgress)
             return;
-        _sentProgress = cursor.Progress;
         WritePosition(textOf(cursor));
+        NoteSent(cursor, cursor.Progress);
     }
 
     /// <summary>Writes the event that says why the stream ends.</summary>
@@ -93,5 +114,11 @@ internal sealed class MessageEvents(PieceWriter writer, Func<TopicCursor, string
             // After a failed write too, the subscriber must not be disposed during its scan.
             await ((Task)scan).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
+    }
+
+    private void NoteSent(TopicCursor cursor, ulong progress)
+    {
+        _sentProgress = progress;
+        _sentKind = (cursor.TopicId, cursor.Origin);
     }
 }

@@ -69,7 +69,8 @@ internal sealed class MessageResponse(
     /// <summary>Whether a part of the body is written, so that the status cannot change.</summary>
     public bool HasBegun => _hasWrittenMessage || _events is { HasBegun: true };
 
-    private MessageEvents Events => _events ??= new MessageEvents(_writer, TextOf);
+    private MessageEvents Events =>
+        _events ??= new MessageEvents(_writer, TextOf, MessageEvents.WantsSparseIds(context.Request));
 
     private TopicPlace[] Places => Last is null ? [From] : [From, Last.Before];
 
@@ -481,6 +482,7 @@ internal sealed class MessageResponse(
         }
         _hasLeftStart = true;
         ulong start = reader.Cursor.Offsets[index];
+        var ids = new PageIds(reader.Cursor, index);
         foreach (StoredMessage message in read.Messages())
         {
             if (message.TimeMicros >= UntilMicros)
@@ -494,7 +496,7 @@ internal sealed class MessageResponse(
                 return hasMoved || await CopyAsync(reader, wait).ConfigureAwait(false);
             }
             if (Filter is null || Filter.Matches(message))
-                await WriteAsync(message, reader.Cursor, index, reader.HeldBytes).ConfigureAwait(false);
+                await WriteAsync(message, ids, reader.HeldBytes).ConfigureAwait(false);
             else if (!_countsOnlyMatches)
                 Pass(message, reader.Cursor, index, sentBytes: 0);
             if (IsFull)
@@ -525,9 +527,10 @@ internal sealed class MessageResponse(
         }
         if (budget.IsHalfUsed && page.HeldBytes > SmallPageBytes)
             page = CopyFirstMatches(page);
+        var ids = new PageIds(reader.Cursor, page.Index);
         int sent = 0;
         for (; sent < page.Messages.Count && !IsFull; sent++)
-            await WriteAsync(page.Messages[sent], reader.Cursor, page.Index, page.HeldBytes).ConfigureAwait(false);
+            await WriteAsync(page.Messages[sent], ids, page.HeldBytes).ConfigureAwait(false);
         if (sent == page.Messages.Count)
             reader.Cursor.Offsets[page.Index] = page.Next;
         budget.Hold(context, 0);
@@ -550,15 +553,21 @@ internal sealed class MessageResponse(
         return new MatchedPage(page.Index, copies, page.Next, bytes);
     }
 
-    private async ValueTask WriteAsync(StoredMessage message, TopicCursor cursor, int index, long pageBytes)
+    private async ValueTask WriteAsync(StoredMessage message, PageIds ids, long pageBytes)
     {
         byte[] json = JsonOf(message);
         budget.Hold(context, pageBytes + json.Length);
-        Pass(message, cursor, index, json.Length);
+        ulong progressBefore = _isStream ? ids.Progress : 0;
+        Pass(message, ids.Cursor, ids.Index, json.Length);
         if (_isStream)
-            Events.BeginMessage(cursor);
+        {
+            _table!.Mark(ids.Cursor);
+            Events.BeginMessage(ids, progressBefore);
+        }
         else
+        {
             _writer.Write(PageSeparator);
+        }
         _hasWrittenMessage = true;
         await _writer.WriteAsync(json).ConfigureAwait(false);
         if (_isStream)

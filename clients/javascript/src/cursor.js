@@ -17,6 +17,29 @@ export function offsetsOf(cursor) {
  */
 export const withOffsets = (cursor, offsets) => cursor.replace(/_[\d.]+/, `_${offsets.join(".")}`);
 
+/** The cursors after the messages of one partition, which share all other offsets. */
+export class PartitionCursors {
+  #before;
+  #after;
+
+  /**
+   * @param {string} cursor
+   * @param {number} partition
+   */
+  constructor(cursor, partition) {
+    let start = cursor.indexOf("_") + 1;
+    for (let skipped = 0; skipped < partition; skipped++) start = cursor.indexOf(".", start) + 1;
+    this.#before = cursor.slice(0, start);
+    this.#after = cursor.slice(start).replace(/^\d+/, "");
+    this.partition = partition;
+  }
+
+  /** @param {number} offset */
+  after(offset) {
+    return `${this.#before}${offset + 1}${this.#after}`;
+  }
+}
+
 /**
  * @param {string} cursor
  * @param {string} other

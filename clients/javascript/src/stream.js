@@ -22,6 +22,7 @@ const FINAL_EVENTS = ["gone", "expired", "unavailable"];
  * @typedef {object} Source What a subscription and a watch do differently.
  * @property {() => string} resume Returns the path for a new connection.
  * @property {(event: ServerEvent) => Promise<T[]>} accept Returns what the caller gets for an event.
+ * @property {Record<string, string>} [headers]
  * @property {() => string | Promise<string>} [ticket]
  * @property {() => unknown} [onConnect]
  * @property {AbortSignal} [signal]
@@ -67,7 +68,7 @@ export function follow(servers, makeSource, onError) {
  * @param {(error: unknown) => void} onError
  * @returns {AsyncGenerator<T, void>}
  */
-async function* readOverOutages(servers, { resume, accept, ticket, onConnect }, signal, onError) {
+async function* readOverOutages(servers, { resume, accept, headers, ticket, onConnect }, signal, onError) {
   /** @type {Set<string>} The servers that cannot serve this stream, although another one may. */
   const unsuited = new Set();
   for (let failures = 1; !signal.aborted; failures++) {
@@ -77,9 +78,9 @@ async function* readOverOutages(servers, { resume, accept, ticket, onConnect }, 
       await servers.compareClusters(signal);
       url = servers.urlExcept(unsuited);
       const path = resume();
-      const headers = ticket && (await headersOf(ticket, signal));
+      const request = { path, headers: { ...headers, ...(ticket && (await headersOf(ticket, signal))) } };
       let isConnected = false;
-      for await (const event of readEvents(servers, url, { path, headers }, signal)) {
+      for await (const event of readEvents(servers, url, request, signal)) {
         if (signal.aborted) return;
         if (!isConnected) await onConnect?.();
         isConnected = true;

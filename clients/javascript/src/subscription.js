@@ -1,5 +1,6 @@
 // Turns the events of a topic's stream into messages.
 
+import { PartitionCursors } from "./cursor.js";
 import { ChorusError, refuseUnknown } from "./errors.js";
 import { checkHistory, checkLast } from "./last.js";
 import { checkTicket, filterOf, placeOf, reportGap } from "./pages.js";
@@ -20,6 +21,9 @@ import { Message, segmentOf } from "./values.js";
  * @property {AbortSignal} [signal] Ends the loop.
  */
 
+// A cursor has an offset for each partition. With this, a server leaves it out where the client can tell it.
+const SPARSE_IDS = { Accept: "text/event-stream;ids=sparse, */*" };
+
 /**
  * @param {string} topic
  * @param {SubscribeOptions} options
@@ -34,7 +38,10 @@ export function messagesOf(topic, options) {
   const path = `/topic/${segmentOf(topic)}/messages?stream&${filterOf(keys, match)}`;
   // With `last`, there is none until the first event has told where those messages begin.
   let cursor = last ? null : (placeOf(from) ?? "end");
+  /** @type {PartitionCursors | undefined} Of the last message, unless an id has come since. */
+  let cursors;
   return {
+    headers: SPARSE_IDS,
     ticket,
     onConnect,
     signal,
@@ -44,9 +51,17 @@ export function messagesOf(topic, options) {
     },
     async accept({ event, id, data }) {
       if (event === "gap" && data) await reportGap(new ChorusError(JSON.parse(data)), onGap);
-      cursor = id || cursor;
+      if (id) {
+        cursor = id;
+        cursors = undefined;
+      }
       if (event !== "message" || !data) return [];
-      return [Object.assign(new Message(JSON.parse(data)), { cursor: /** @type {string} */ (cursor) })];
+      const message = new Message(JSON.parse(data));
+      if (!id) {
+        if (cursors?.partition !== message.partition) cursors = new PartitionCursors(`${cursor}`, message.partition);
+        cursor = cursors.after(message.offset);
+      }
+      return [Object.assign(message, { cursor: /** @type {string} */ (cursor) })];
     },
   };
 }

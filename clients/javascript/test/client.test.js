@@ -241,6 +241,16 @@ test("a client", { concurrency: true, timeout: 280_000 }, async (t) => {
     assert.equal((await (await post(name, "/consumer/c/take?wait=30", {})).json()).messages[0].attempt, 1);
   });
 
+  it("gives each message a cursor that leads to exactly the others", async (name) => {
+    await chorus.createTopic(name, { partitions: 4 });
+    await Promise.all(Array.from({ length: 50 }, (_, i) => chorus.publish(name, i, { key: `${i}` })));
+    const messages = await collect(chorus.subscribe(name, { from: "start" }), 50);
+    const sorted = (some) => some.map(({ value }) => value).sort();
+    for (const [index, { cursor }] of messages.entries()) {
+      assert.deepEqual(sorted(await chorus.read(name, { from: cursor }).toArray()), sorted(messages.slice(index + 1)));
+    }
+  });
+
   it("filters a subscription, and reports a gap and a deleted topic", async (name) => {
     for (const key of ["a", "b", "a"]) await chorus.publish(name, Uint8Array.of(255), { key, headers: { via: "web" } });
     const [first, last] = await collect(chorus.subscribe(name, { from: "start", keys: "a" }), 2);

@@ -17,6 +17,19 @@ def with_offsets(cursor: str, offsets: list[int]) -> str:
     return re.sub(r"_[\d.]+", "_" + ".".join(map(str, offsets)), cursor)
 
 
+class PartitionCursors:
+    """The cursors after the messages of one partition, which share all other offsets."""
+
+    def __init__(self, cursor: str, partition: int) -> None:
+        self.partition = partition
+        rest = cursor.partition("_")[2].split(".", partition)[-1]
+        self._before = cursor.removesuffix(rest)
+        self._after = rest.lstrip("0123456789")
+
+    def after(self, offset: int) -> str:
+        return f"{self._before}{offset + 1}{self._after}"
+
+
 def has_reached(cursor: str, other: str) -> bool:
     offsets = offsets_of(cursor)
     goals = offsets_of(other)

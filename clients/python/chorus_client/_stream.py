@@ -95,6 +95,7 @@ class Stream(ABC, Generic[T]):
         refuse_async(servers.runtime, on_connect, ticket)
         self._on_connect = on_connect
         self._ticket = ticket
+        self._headers: dict[str, str] = {}
         self._connection: Connection | None = None
         self._items: deque[T] = deque()
         # The servers that cannot serve this stream, although another one may.
@@ -141,7 +142,7 @@ class Stream(ABC, Generic[T]):
         await self._servers.compare_clusters()
         self._url = self._servers.url_except(self._unsuited)
         path = await self._resume()
-        headers = await headers_of(self._servers.runtime, self._ticket)
+        headers = {**self._headers, **await headers_of(self._servers.runtime, self._ticket)}
         request = Request(path, headers=headers, is_stream=True, stop=stop)
         with self._servers.noting_failures(self._url):
             return Connection(self._url, await self._servers.open(self._url, request, Deadline(SILENCE_SECONDS)))

@@ -5,11 +5,15 @@ from collections.abc import Callable
 from datetime import datetime
 from urllib.parse import quote
 
+from ._cursor import PartitionCursors
 from ._errors import ChorusError
 from ._last import check_history, check_last
 from ._pages import Pages, place_of
 from ._stream import Event, Stream
 from ._values import Fields, Message
+
+# A cursor has an offset for each partition. With this, a server leaves it out where the client can tell it.
+SPARSE_IDS = {"Accept": "text/event-stream;ids=sparse, */*"}
 
 
 class StreamMessage(Message):
@@ -30,6 +34,7 @@ class Subscription(Stream[StreamMessage]):
         on_connect: Callable[[], object] | None,
     ) -> None:
         super().__init__(pages.servers, on_connect, pages.ticket)
+        self._headers = SPARSE_IDS
         check_history(history, last)
         if last is not None:
             check_last(last, from_)
@@ -37,6 +42,8 @@ class Subscription(Stream[StreamMessage]):
         self._last = last
         # With `last`, there is none until the first event has told where those messages begin.
         self._cursor = "" if last else place_of(from_, "end")
+        # Of the last message, unless an id has come since.
+        self._cursors: PartitionCursors | None = None
         self._history = history
 
     async def _resume(self) -> str:
@@ -49,7 +56,13 @@ class Subscription(Stream[StreamMessage]):
     async def _accept(self, event: Event) -> list[StreamMessage]:
         if event["event"] == "gap":
             await self._pages.report_gap(ChorusError(json.loads(event["data"])))
-        self._cursor = event.get("id", self._cursor)
-        if event["event"] == "message" and "data" in event:
-            return [StreamMessage(json.loads(event["data"]), self._cursor)]
-        return []
+        if "id" in event:
+            self._cursor, self._cursors = event["id"], None
+        if event["event"] != "message" or "data" not in event:
+            return []
+        fields = json.loads(event["data"])
+        if "id" not in event:
+            if not self._cursors or self._cursors.partition != fields["partition"]:
+                self._cursors = PartitionCursors(self._cursor, fields["partition"])
+            self._cursor = self._cursors.after(fields["offset"])
+        return [StreamMessage(fields, self._cursor)]

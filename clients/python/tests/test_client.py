@@ -425,6 +425,15 @@ class ClientTests(unittest.TestCase):
         self.assertRaises(KeyboardInterrupt, self.chorus.work, self.name, "c", handler)
         self.assertEqual(self.chorus.get(self.name).value, "done")
 
+    def test_each_message_has_a_cursor_that_leads_to_exactly_the_others(self):
+        self.chorus.create_topic(self.name, partitions=4)
+        for number in range(50):
+            self.chorus.publish(self.name, number, key=str(number))
+        messages = list(islice(self.chorus.subscribe(self.name, from_="start"), 50))
+        for count, message in enumerate(messages, 1):
+            rest = self.chorus.read(self.name, from_=message.cursor)
+            self.assertCountEqual([one.value for one in rest], [one.value for one in messages[count:]])
+
     def test_a_subscription_filters_and_reports_a_gap_and_a_deleted_topic(self):
         for key in ("ab", "b", "ab"):
             self.chorus.publish(self.name, b"\xff", key=key, headers={"via": "web"})

@@ -1,3 +1,4 @@
+using System.Net.ServerSentEvents;
 using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
@@ -44,6 +45,46 @@ public sealed class SubscriptionRouteTests(SubscriptionRouteTests.Server server)
         Assert.DoesNotContain("later", (await ReadAsync("live", $"from={(await position)["cursor"]}")).Keys());
         await SendAsync("DELETE topic/live").JsonAsync();
         Assert.Equal("topic_gone", (string?)(await stream.NextAsync("gone"))["code"]);
+    }
+
+    [Theory]
+    [InlineData("whole", "", false)]
+    [InlineData("sparse", "", true)]
+    [InlineData("whole-filtered", "&match=a*", false)]
+    [InlineData("sparse-filtered", "&match=a*", true)]
+    public async Task The_cursor_of_each_event_leads_to_exactly_the_other_messages(
+        string topic, string filter, bool isSparse)
+    {
+        await SendAsync($"PUT topic/{topic}", """{"partitions": 5}""").JsonAsync();
+        string[] keys = [.. Enumerable.Range(0, 80).Select(i => $"{(i % 3 == 0 ? 'b' : 'a')}{i}")];
+        await PublishAsync(topic, keys);
+        HashSet<string> left = [.. keys.Where(key => filter == "" || key[0] == 'a')];
+        using HttpResponseMessage response = await SendAsync(
+            $"GET topic/{topic}/messages?stream&from=start{filter}", null,
+            ("Accept", isSparse ? "text/event-stream;ids=sparse, */*" : "*/*"));
+        TopicCursor? cursor = null;
+        int idCount = 0;
+
+        await foreach (SseItem<string> item in SseParser.Create(response.Content.ReadAsStream()).EnumerateAsync())
+        {
+            JsonNode data = JsonNode.Parse(item.Data)!;
+            if (item.EventId is null)
+                cursor!.Offsets[(int)data["partition"]!] = (ulong)data["offset"]! + 1;
+            else
+                cursor = TopicCursor.Parse(item.EventId);
+            if (item.EventType != "message")
+                continue;
+            Assert.True(isSparse || item.EventId is not null);
+            idCount += item.EventId is null ? 0 : 1;
+            Assert.True(left.Remove($"{data["key"]}"));
+            string rest = (await ReadAsync(topic, $"from={cursor}{filter}")).Keys();
+            Assert.Equal(left.Order(), rest.Split(' ', StringSplitOptions.RemoveEmptyEntries).Order());
+            if (left.Count == 0)
+                break;
+        }
+
+        Assert.Empty(left);
+        Assert.True(!isSparse || idCount <= 5, $"{idCount} messages have an id");
     }
 
     [Fact]

@@ -31,6 +31,9 @@ internal sealed class TopicCursor(ulong topicId, int? only, ulong[] offsets)
 
     public CursorOrigin Origin { get; set; }
 
+    /// <summary>The end of its text, which names the origin.</summary>
+    public string Suffix => SuffixOf(Origin);
+
     public int? Only => only;
 
     /// <summary>A reader advances them in place.</summary>
@@ -70,9 +73,15 @@ internal sealed class TopicCursor(ulong topicId, int? only, ulong[] offsets)
     /// <summary>A cursor for the same partitions, with other offsets.</summary>
     public TopicCursor At(IEnumerable<ulong> others) => new(topicId, only, [.. others]) { Origin = Origin };
 
-    public override string ToString() => only is null
-        ? $"{topicId}_{string.Join('.', offsets)}{SuffixOf(Origin)}"
-        : $"{topicId}_p{only}.{offsets[0]}{SuffixOf(Origin)}";
+    /// <summary>The part of its text before one of the offsets.</summary>
+    public string TextBefore(int index) =>
+        $"{topicId}_{(only is null ? "" : $"p{only}.")}{string.Join('.', offsets[..index])}{(index > 0 ? "." : "")}";
+
+    /// <summary>The part between that offset and the <see cref="Suffix"/>.</summary>
+    public string TextAfter(int index) =>
+        index == offsets.Length - 1 ? "" : $".{string.Join('.', offsets[(index + 1)..])}";
+
+    public override string ToString() => $"{TextBefore(0)}{string.Join('.', offsets)}{Suffix}";
 
     private static string SuffixOf(CursorOrigin origin) => origin switch
     {
