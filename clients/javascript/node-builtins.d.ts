@@ -1,9 +1,5 @@
-// What chorus-client/node uses of Node. With @types/node, the type check would also accept Node's globals in the code
-// that browsers load.
-
-declare module "node:buffer" {
-  export const Buffer: { concat(pieces: Uint8Array[]): Uint8Array };
-}
+// What the client uses of Node. With @types/node, the type check would also accept Node's globals in the code that
+// browsers load.
 
 declare module "node:crypto" {
   export class X509Certificate {
@@ -25,14 +21,15 @@ declare module "node:http" {
     on(event: "end" | "error", listener: (value: unknown) => void): void;
     destroy(): void;
   }
-}
 
-declare module "node:https" {
   export class Agent {
-    constructor(options: { ca: string; keepAlive: boolean; timeout: number });
+    constructor(options: { ca?: string; proxyEnv?: unknown; keepAlive: boolean; timeout: number });
+    options?: { proxyEnv?: unknown };
     maxFreeSockets: number;
     freeSockets: Record<string, { destroy(): void }[]>;
   }
+
+  export const globalAgent: Agent;
 
   interface ClientRequest {
     socket: { connecting: boolean } | null;

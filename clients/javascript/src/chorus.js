@@ -1,5 +1,5 @@
-import { sendingInPieces } from "./bodies.js";
 import { printError, refuseUnknown } from "./errors.js";
+import { isNode, nodeFetch } from "./node-fetch.js";
 import { entryAt, historyOf } from "./past.js";
 import { PendingWrites } from "./pending-writes.js";
 import { Reading } from "./reading.js";
@@ -30,7 +30,7 @@ import { isMistyped, messageLanes, writeOnce } from "./writes.js";
  * @property {number} [timeoutMs] How long a call keeps trying; five minutes at most. Without it, a call has 30 seconds,
  * not counting the time in which its bytes move on a slow link.
  * @property {(error: unknown) => void} [onError] Gets what workers and subscriptions survive. The default prints it.
- * @property {typeof fetch} [fetch] In place of the global one.
+ * @property {typeof fetch} [fetch] In place of node:http in Node, and of the global fetch elsewhere.
  */
 
 /**
@@ -77,7 +77,7 @@ export class Chorus {
    */
   constructor(servers, { token, timeoutMs, onError = printError, fetch, ...rest } = {}) {
     refuseUnknown(rest);
-    fetch ??= sendingInPieces(globalThis.fetch);
+    fetch ??= isNode() ? nodeFetch() : globalThis.fetch;
     this.#servers = new Servers(servers, { token, timeoutMs, fetch, onError });
     this.#onError = onError;
     this.#keyed = messageLanes(this.#servers);

@@ -1,11 +1,10 @@
-// As much of fetch as the client uses, on node:https. Node's own fetch cannot be given an authority.
+// As much of fetch as the client uses, on node:http. Node's own fetch needs several times the CPU, cannot be given an
+// authority, and ends long uploads. Browsers load this file too, so it imports none of Node's modules.
 
-import { Buffer } from "node:buffer";
-import { Agent, request } from "node:https";
-import { READ_TEXT } from "./responses.js";
+import { joined, READ_TEXT } from "./responses.js";
 import { CLOSE, IS_CONNECTING } from "./servers.js";
 
-/** @import { IncomingMessage } from "node:http" */
+/** @import { Agent, IncomingMessage } from "node:http" */
 
 // Servers and proxies close idle connections, and a request on one of those would look like a lost write.
 const IDLE_MS = 4_000;
@@ -15,28 +14,61 @@ const HEADER_BYTES_MAX = 64 << 10;
 
 const decoder = new TextDecoder();
 
+/** @type {{process?: {getBuiltinModule?: unknown}}} */
+const runtime = /** @type {object} */ (globalThis);
+
 /**
- * A fetch that accepts only the certificates of one authority, and follows no redirect.
- * @param {string} authority In PEM format.
+ * @param {"node:http" | "node:https"} name
+ * @returns {typeof import("node:http")}
+ */
+const nodeModule = (name) => /** @type {any} */ (runtime.process).getBuiltinModule(name);
+
+/** Other runtimes imitate Node's modules, but have a better fetch of their own. */
+export const isNode = () =>
+  Boolean(globalThis.navigator?.userAgent?.startsWith("Node.js") && runtime.process?.getBuiltinModule);
+
+/**
+ * A fetch that follows no redirect.
+ * @param {string} [authority] In PEM format. Only its certificates are accepted then, and no proxy is used.
  * @returns {typeof fetch}
  */
-export function fetchTrusting(authority) {
-  // The agent's timeout closes only connections that are not in use.
-  const newAgent = () => new Agent({ ca: authority, keepAlive: true, timeout: IDLE_MS });
-  let agent = newAgent();
+export function nodeFetch(authority) {
+  /** @type {Map<string, Agent>} */
+  const agents = new Map();
+
+  /** @param {"node:http" | "node:https"} name */
+  function agentOf(name) {
+    const known = agents.get(name);
+    if (known) return known;
+    const { Agent, globalAgent } = nodeModule(name);
+    // Node gives its global agent the variables of a proxy if its fetch would use them.
+    const proxyEnv = authority ? undefined : globalAgent.options?.proxyEnv;
+    // The timeout closes only connections that are not in use.
+    const agent = new Agent({ ca: authority, proxyEnv, keepAlive: true, timeout: IDLE_MS });
+    agents.set(name, agent);
+    return agent;
+  }
 
   function close() {
-    // The connections that are in use then close with their responses.
-    agent.maxFreeSockets = 0;
-    for (const socket of Object.values(agent.freeSockets).flat()) socket.destroy();
-    agent = newAgent();
+    for (const agent of agents.values()) {
+      // The connections that are in use then close with their responses.
+      agent.maxFreeSockets = 0;
+      for (const socket of Object.values(agent.freeSockets).flat()) socket.destroy();
+    }
+    agents.clear();
   }
 
   /** @type {typeof fetch} */
-  const send = async (url, options = {}) => {
-    const { method, headers, body, signal } = options;
+  const send = async (address, options = {}) => {
+    const { method, body, signal } = options;
+    const url = String(address);
+    const name = url.startsWith("https:") ? "node:https" : "node:http";
+    const agent = agentOf(name);
+    // Without this header, a server escapes all that is not ASCII.
+    const headers = { Accept: "*/*", ...options.headers };
     const incoming = await new Promise((resolve, reject) => {
-      const outgoing = request(String(url), { agent, method, headers, signal, maxHeaderSize: HEADER_BYTES_MAX });
+      const { request } = nodeModule(name);
+      const outgoing = request(url, { agent, method, headers, signal, maxHeaderSize: HEADER_BYTES_MAX });
       // In a WeakMap, each request and its body would outlive the collections of young objects.
       if (signal) Object.assign(signal, { [IS_CONNECTING]: () => outgoing.socket?.connecting });
       outgoing.on("response", resolve);
@@ -100,7 +132,7 @@ class NodeResponse {
         onPiece(piece.length);
       });
     });
-    return decoder.decode(Buffer.concat(pieces));
+    return decoder.decode(joined(pieces));
   }
 }
 

@@ -6,7 +6,7 @@ import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Chorus } from "./chorus.js";
 import { refuseUnknown } from "./errors.js";
-import { fetchTrusting } from "./node-fetch.js";
+import { nodeFetch } from "./node-fetch.js";
 
 const CURE = "Copy the whole folder that Client cluster admit wrote";
 
@@ -28,7 +28,7 @@ export function fromKeyring(folder, { timeoutMs, onError, ...rest } = {}) {
         "Use https://, or remove ca.crt if the cluster has no TLS",
     );
   }
-  return new Chorus(urls, { token, timeoutMs, onError, fetch: authority ? fetchTrusting(authority) : undefined });
+  return new Chorus(urls, { token, timeoutMs, onError, fetch: authority ? nodeFetch(authority) : undefined });
 }
 
 /**

@@ -34,7 +34,7 @@ export async function readJson(response, signal, onPiece) {
 }
 
 /** @param {Uint8Array[]} pieces */
-function joined(pieces) {
+export function joined(pieces) {
   if (pieces.length === 1) return pieces[0];
   const whole = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.length, 0));
   let start = 0;

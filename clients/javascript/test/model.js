@@ -11,20 +11,9 @@ const HEADER_BYTES = 200;
 // This is two intervals of probing and polling.
 const PROBE_LAG_MS = 2_500;
 
-// Node's fetch gives up so long after it has handed the last piece of a body to the connection.
-const HEADERS_TIMEOUT_MS = 300_000;
-
 // A server responds to a batch without a shard that stays silent for this long after the others.
 const SHARD_PATIENCE_MS = 250;
 const SILENT_SHARD = { status: 504, code: "outcome_unknown" };
-
-/** A real one can only be read outside of the simulated time. */
-class ModelBlob {
-  constructor(pieces) {
-    this.pieceBytes = pieces[0].length;
-    this.text = Buffer.concat(pieces).toString();
-  }
-}
 
 export function seededRandom(seed) {
   let state = Math.imul(seed + 1, 0x9e3779b1) | 1;
@@ -151,16 +140,8 @@ function callsIn(path, query, headers, body) {
   return query.has("each") ? json : [{ idempotency_key: headers["Idempotency-Key"], transaction: json }];
 }
 
-/** The client takes the model for the global fetch. */
-export function connect({ servers, fetch }, options) {
-  const original = globalThis.fetch;
-  globalThis.fetch = fetch;
-  try {
-    return new Chorus(`${servers.map(({ url }) => url)}`, options);
-  } finally {
-    globalThis.fetch = original;
-  }
-}
+export const connect = ({ servers, fetch }, options) =>
+  new Chorus(`${servers.map(({ url }) => url)}`, { fetch, ...options });
 
 export const times = (length, make) => Array.from({ length }, (_, i) => make(i));
 
@@ -231,7 +212,6 @@ export class World {
     const fakes = [
       [globalThis, "setTimeout", setTimer],
       [globalThis, "clearTimeout", (timer) => Object.assign(timer ?? {}, { callback: undefined })],
-      [globalThis, "Blob", ModelBlob],
       [Date, "now", () => this.now + this.sleptMs + this.steppedMs],
       [performance, "now", () => this.now],
       [Math, "random", this.random],
@@ -249,8 +229,7 @@ export class World {
     }
   }
 
-  fetch = async (address, { body: given, headers = {}, signal }) => {
-    const body = given?.text ?? given;
+  fetch = async (address, { body, headers = {}, signal }) => {
     const { origin, pathname, searchParams } = new URL(address);
     const server = this.servers.find(({ url }) => url === origin);
     const calls = callsIn(pathname, searchParams, headers, body);
@@ -263,7 +242,6 @@ export class World {
       headers,
       signal,
       bytes: HEADER_BYTES + Buffer.byteLength(body ?? ""),
-      pieceBytes: given?.pieceBytes ?? Infinity,
       isLeaderless: calls?.every(this.#isLeaderless) ?? this.#isLeaderless(decodeURIComponent(address) + body),
       calls,
       route: pathname.split("/").at(-1),
@@ -321,7 +299,7 @@ export class World {
     await sleep(this.latencyMs * (0.5 + this.random()));
     if (server.state === "down") throw new Error("failed", { cause: this.pick(CONNECT_ERRORS) });
     request.hasConnected = true;
-    if (this.uplink.bytesPerSecond < Infinity) await this.#upload(request);
+    if (this.uplink.bytesPerSecond < Infinity) await this.uplink.cross(request.bytes, request.signal);
     if (server.state === "hung" || this.chance(this.faults.lateCopy)) {
       setTimeout(apply, this.pick([50, 500, 40_000]) * this.random());
       return server.state === "hung" ? new Promise(() => {}) : Promise.reject(new Error("reset"));
@@ -369,22 +347,6 @@ export class World {
     });
     if (results.includes(SILENT_SHARD)) await sleep(SHARD_PATIENCE_MS);
     return results;
-  }
-
-  #upload({ bytes, pieceBytes, signal }) {
-    return new Promise((resolve, reject) => {
-      const giveUp = () => reject(new Error("failed", { cause: { code: "UND_ERR_HEADERS_TIMEOUT" } }));
-      let timer = setTimeout(giveUp, HEADERS_TIMEOUT_MS);
-      let leftOfPiece = pieceBytes;
-      this.uplink.carry(bytes, signal, (count, isLast) => {
-        leftOfPiece -= count;
-        if (leftOfPiece > 0 && !isLast) return;
-        clearTimeout(timer);
-        if (isLast) return resolve();
-        leftOfPiece = pieceBytes;
-        timer = setTimeout(giveUp, HEADERS_TIMEOUT_MS);
-      });
-    });
   }
 
   #fireTimer() {

@@ -23,13 +23,6 @@ const MUTANTS = [
     failure: "slow is not dead",
   },
   {
-    name: "Node's fetch gets a long body in one piece",
-    file: "chorus.js",
-    change: ["sendingInPieces(globalThis.fetch)", "globalThis.fetch"],
-    tests: "an upload may take minutes",
-    failure: "slow is not dead",
-  },
-  {
     name: "a worker takes all that it has room for",
     file: "intake.js",
     change: ["this.#targetMs * FIRST_BYTES_PER_MS", "4 << 20"],

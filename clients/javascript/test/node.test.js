@@ -5,12 +5,14 @@ import { execFileSync } from "node:child_process";
 import dns from "node:dns";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer as createPlainServer } from "node:http";
 import { createServer } from "node:https";
 import { Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
+import { Chorus } from "../src/index.js";
 import { fromKeyring } from "../src/node.js";
 
 function makeCertificate(folder, host = "IP:127.0.0.1") {
@@ -51,6 +53,19 @@ test("only a write that has had a connection is maybe applied", async (t) => {
   t.mock.method(dns, "lookup", () => {});
   writeFileSync(join(folder, "addresses.json"), '{"http": ["https://localhost:1"]}');
   await assert.rejects(fromKeyring(folder, { timeoutMs: 300 }).set("k", 1), { maybeApplied: false });
+});
+
+test("without a keyring, a client in Node needs no global fetch, and follows no redirect", async (t) => {
+  t.mock.method(globalThis, "fetch", assert.fail);
+  const server = createPlainServer((request, response) => {
+    if (request.method === "GET") response.end('[{"value":"ü"}]');
+    else response.writeHead(302, { Location: "/keys" }).end();
+  }).listen(0, "127.0.0.1");
+  t.after(() => server.close().closeAllConnections());
+  await once(server, "listening");
+  const client = new Chorus(`http://127.0.0.1:${server.address().port}`);
+  assert.equal((await client.get("k")).value, "ü");
+  await assert.rejects(client.set("k", 1), { status: 302 });
 });
 
 test("it refuses a server of another authority", async (t) => {
