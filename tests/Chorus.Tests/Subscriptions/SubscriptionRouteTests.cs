@@ -55,7 +55,7 @@ public sealed class SubscriptionRouteTests(SubscriptionRouteTests.Server server)
     public async Task The_cursor_of_each_event_leads_to_exactly_the_other_messages(
         string topic, string filter, bool isSparse)
     {
-        await SendAsync($"PUT topic/{topic}", """{"partitions": 5}""").JsonAsync();
+        await SendAsync($"PUT topic/{topic}", """{"partitions": 5}""").JsonAsync(201);
         string[] keys = [.. Enumerable.Range(0, 80).Select(i => $"{(i % 3 == 0 ? 'b' : 'a')}{i}")];
         await PublishAsync(topic, keys);
         HashSet<string> left = [.. keys.Where(key => filter == "" || key[0] == 'a')];
