@@ -13,7 +13,7 @@ internal sealed class TopicCommands(CommandContext context)
     private readonly Argument<string> _topic = TopicCommandParts.TopicArgument();
 
     private readonly FlagOption<int?> _partitions = Flag.Value<int?>(
-        "partitions", "N", "number of partitions; raising it moves keys and ends running readers (a new topic: 1)",
+        "partitions", "N", "number of partitions; raising it moves keys to other partitions (a new topic: 1)",
         text => Flag.ParseNumber("-partitions", text, 1, TopicLimits.PartitionsMax), null, null).WithoutVariable();
 
     private readonly FlagOption<TimeSpan?> _age = Flag.Value<TimeSpan?>(

@@ -9,6 +9,12 @@ from parts.survey.ports import web_of
 from parts.survey.samples import entry, key, keyed, redis_set, value
 
 LARGE_VALUES = 64
+# The name of a row, its topic, its header Accept, and its reference. The clients for JavaScript and Python ask for sparse ids.
+STREAMS = [
+    ("HTTP stream", "k", "", "HTTP pages"),
+    ("HTTP stream, 256 partitions", "wide", "", "HTTP stream"),
+    ("HTTP stream, 256 partitions, sparse ids", "wide", "text/event-stream;ids=sparse", "HTTP stream"),
+]
 PAGES = """import http.client, sys
 web, after = http.client.HTTPConnection("127.0.0.1", int(sys.argv[1])), ""
 while after is not None:
@@ -94,9 +100,9 @@ def topics(survey: Survey, count: int) -> None:
     for name, topic in {"HTTP pages": "k", "HTTP pages, 256 partitions": "wide"}.items():
         with survey.measured(name, count, "kcat -C"):
             web_of(survey).read_topic(topic)
-    for name, topic, reference in ("HTTP stream", "k", "HTTP pages"), ("HTTP stream, 256 partitions", "wide", "HTTP stream"):
+    for name, topic, accept, reference in STREAMS:
         with survey.measured(name, count, reference):
-            web_of(survey).stream(f"/topic/{topic}/messages?stream&from=start", count, b'"offset":')
+            web_of(survey).stream(f"/topic/{topic}/messages?stream&from=start", count, b'"offset":', accept)
     survey.load("load", count // 4)
 
 

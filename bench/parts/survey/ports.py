@@ -18,8 +18,8 @@ class Web:
         self.link = (http.client.HTTPSConnection("127.0.0.1", port, timeout=PATIENCE_S, context=tls) if tls
                      else http.client.HTTPConnection("127.0.0.1", port, timeout=PATIENCE_S))
 
-    def send(self, method: str, path: str, body: str | None = None) -> http.client.HTTPResponse:
-        self.link.request(method, path, body and body.encode())
+    def send(self, method: str, path: str, body: str | None = None, accept: str = "") -> http.client.HTTPResponse:
+        self.link.request(method, path, body and body.encode(), {"Accept": accept} if accept else {})
         response = self.link.getresponse()
         if response.status >= 300:
             raise RuntimeError(f"{method} {path}: {response.read()[:300]!r}")
@@ -28,9 +28,9 @@ class Web:
     def call(self, method: str, path: str, body: str | None = None) -> bytes:
         return self.send(method, path, body).read()
 
-    def stream(self, path: str, count: int, mark: bytes) -> None:
+    def stream(self, path: str, count: int, mark: bytes, accept: str = "") -> None:
         """Reads until a mark has come so many times."""
-        response, rest = self.send("GET", path), b""
+        response, rest = self.send("GET", path, accept=accept), b""
         while count > 0:
             chunk = response.read1(1 << 20)
             if not chunk:

@@ -1,5 +1,5 @@
 // A key-value replica on DotNext.Net.Cluster (Raft over its TCP transport, with its write-ahead log) for bench/compare.
-// It speaks the protocol of bench/peers/hraft. bench/peers/setup builds it as a file-based program, outside the solution.
+// It speaks the protocol of ../hraft. bench/peers/setup builds it as a file-based program, outside the solution.
 //
 //     DotNextKv NUMBER CLIENT-PORT FIRST-RAFT-PORT DIRECTORY
 //

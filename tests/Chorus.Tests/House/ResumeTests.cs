@@ -10,8 +10,8 @@ public sealed class ResumeTests
         set -eu
         . "$1/scripts/lib/stages.sh"
         unset CHORUS_ZMQ
-        mkdir -p artifacts bench/lib Common docs scripts/checks tests/Chorus.{Tests,LibraryTests,SystemTest,PlatformCheck}
-        mkdir -p tests/Mutants clients/python/tests clients/javascript/test tests/Packages
+        mkdir -p artifacts Common docs scripts/checks tests/Chorus.{Tests,LibraryTests,SystemTest,PlatformCheck}
+        mkdir -p bench/lib tests/Mutants clients/python/tests clients/javascript/test tests/Packages
         touch Common/A.cs scripts/checks/test-profiles
         record=artifacts/passed resume=1 check=("$2" "$3")
         . "$1/scripts/lib/resume.sh"
