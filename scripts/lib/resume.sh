@@ -28,7 +28,7 @@ kind_of() {
 # hash_sources KIND: leaves out what checks of this kind do not use. A new folder therefore counts for all of them.
 hash_sources() {
   local prefix others=(-name '*.md') used=(-path './tests/Chorus.Tests/Fixtures/*')
-  local unused=(.github/ bench/ docs/ scripts/{checks/,test-} tests/{Browser,Packages}/ clients/{javascript/test,python/tests}/)
+  local unused=(.github/ bench/ docs/ scripts/{checks/,test-} tests/{Browser,Machines,Packages}/ clients/{javascript/test,python/tests}/)
   case $1 in
     all) hash_files; return ;;
     simulation) unused+=(clients/ tests/Chorus.{Tests,LibraryTests,ExampleTests,SystemTest}/) ;;
@@ -56,6 +56,7 @@ hash_own() {
     scripts/checks/test-clients | scripts/checks/test-keyring | scripts/checks/test-frameworks) others=('clients/*') ;;
     scripts/checks/test-profiles) others=('bench/lib/*.py') ;;
     tests/Browser/test-pages) others=('tests/Browser/*') ;;
+    tests/Machines/test-walk) others=('tests/Machines/*') ;;
     # It upgrades from the last release that the changelog names.
     scripts/checks/test-systemd) grep -s -m 1 -o '(commit .*)$' CHANGELOG.md | tr -d '\n' ;;
     scripts/test-* | scripts/checks/*) ;;

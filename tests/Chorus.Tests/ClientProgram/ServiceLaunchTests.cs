@@ -7,8 +7,8 @@ using Chorus.Common.Messaging;
 namespace Chorus.Tests.ClientProgram;
 
 /// <summary>
-/// What <c>Client cluster</c> asks of the machines of a stopped cluster of services. The walk in <c>tests/Walk</c> does
-/// the same with real ones.
+/// What <c>Client cluster</c> asks of the machines of a stopped cluster of services. The walk in <c>tests/Machines</c>
+/// does the same with real ones.
 /// </summary>
 [UnsupportedOSPlatform("windows")]
 public sealed class ServiceLaunchTests : IDisposable

@@ -60,6 +60,7 @@ def take_machines(world, count):
         if machine in world.leftovers:
             free(world, machine)
         machine.start()
+        machine.borrow_programs(world.machines)
     return taken
 
 

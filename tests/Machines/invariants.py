@@ -41,13 +41,13 @@ def secrets_stay_at_home(world, before):
                     raise Violation(f"secrets stay at home: {machine.name} has got {secret} as /{path}")
 
 
-def http_status(address, token, authority=None):
+def http_status(address, token, authority=None, path="topic/orders"):
     """The status of a read, or why there is none."""
     context = ssl.create_default_context(cafile=authority)
     if authority is None:
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
-    request = urllib.request.Request(f"https://{address}/topic/orders", headers={"Authorization": f"Bearer {token}"})
+    request = urllib.request.Request(f"https://{address}/{path}", headers={"Authorization": f"Bearer {token}"})
     try:
         with urllib.request.urlopen(request, context=context, timeout=20) as response:
             return response.status

@@ -1,4 +1,4 @@
-"""walk.py SEED STEPS: takes random steps, and checks the invariants after each. scripts/checks/test-walk starts it."""
+"""walk.py SEED STEPS: takes random steps, and checks the invariants after each. test-walk starts it."""
 
 import os
 import sys
@@ -8,6 +8,7 @@ from pathlib import Path
 import events  # noqa: F401 (it registers its steps)
 import invariants
 import procedures
+import sharing
 import volumes
 from machines import Network, Violation
 from world import World
@@ -72,6 +73,8 @@ def main(seed, steps):
         if seed == "volumes":
             for step in volumes.steps(world):
                 take(world, step.__name__, step)
+        elif seed == "sharing":
+            sharing.walk(world)
         else:
             walk(world, steps, counts)
     except Violation as violation:

@@ -151,7 +151,7 @@ class World:
 
     def ask(self, *words, text=""):
         """Runs Client without showing it."""
-        return self._run([PROGRAMS / "Client", *words], text)
+        return self.run([PROGRAMS / "Client", *words], text)
 
     def client(self, *words, text=""):
         """Runs Client as a step, which must succeed."""
@@ -161,7 +161,7 @@ class World:
     def ssh(self, machine, command):
         self.say(f"ssh root@{machine.name} {shlex.quote(command)}")
         result = machine.run(command)
-        self._require(Outcome(result.returncode, result.stdout, result.stdout + result.stderr))
+        return self._require(Outcome(result.returncode, result.stdout, result.stdout + result.stderr))
 
     def try_tool(self, cluster, verb, *words, may_interrupt=False):
         """Runs a command of the launch tool. Some are first killed midway, and what those have printed counts too."""
@@ -170,13 +170,13 @@ class World:
         killed = ""
         if self.random.random() < INTERRUPTED_SHARE and may_interrupt:
             self.say(f"timeout -s KILL {delay:.1f} Client {shlex.join(words)}")
-            outcome = self._run(["timeout", "--foreground", "-s", "KILL", f"{delay:.1f}", TOOL, *words])
+            outcome = self.run(["timeout", "--foreground", "-s", "KILL", f"{delay:.1f}", TOOL, *words])
             # timeout ends with 124 if the command has ended by itself just before the signal.
             if outcome.code not in (124, 137):
                 return outcome
             killed = outcome.text
         self.say(f"Client {shlex.join(words)}")
-        outcome = self._run([TOOL, *words])
+        outcome = self.run([TOOL, *words])
         outcome.text = killed + outcome.text
         return outcome
 
@@ -184,7 +184,7 @@ class World:
         """Runs a command of the launch tool on a machine whose clock is off."""
         words = ["cluster", verb, "-dir", cluster.name, *map(str, words)]
         self.say(f"faketime -f {offset} Client {shlex.join(words)}")
-        return self._run(["env", "DONT_FAKE_MONOTONIC=1", "faketime", "-f", offset, TOOL, *words])
+        return self.run(["env", "DONT_FAKE_MONOTONIC=1", "faketime", "-f", offset, TOOL, *words])
 
     def try_with_consent(self, cluster, verb, *words):
         """Repeats a command that is refused for a last copy of messages. The refusal counts as printed."""
@@ -198,12 +198,7 @@ class World:
         """The same for a step of the guide, which must succeed."""
         return self._require(self.try_tool(cluster, verb, *words, may_interrupt=True))
 
-    def _require(self, outcome):
-        if outcome.code != 0:
-            raise Violation(f"advice works: a step of the guide ends with {outcome.code}: {outcome.text}")
-        return outcome
-
-    def _run(self, words, text=""):
+    def run(self, words, text=""):
         # Files, because a connection of ssh may outlive a killed command, and would keep a pipe open.
         with Path("output").open("w+") as output, Path("errors").open("w+") as errors:
             words = [str(word) for word in words]
@@ -214,3 +209,8 @@ class World:
             errors.seek(0)
             printed = output.read()
             return Outcome(done.returncode, printed, printed + errors.read())
+
+    def _require(self, outcome):
+        if outcome.code != 0:
+            raise Violation(f"advice works: a step of the guide ends with {outcome.code}: {outcome.text}")
+        return outcome

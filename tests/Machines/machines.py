@@ -11,6 +11,7 @@ from pathlib import Path
 TREE = Path(os.environ["MACHINES_TREE"])
 CGROUPS = Path("/run/cgroups")
 PATIENCE_SECONDS = 180
+PROGRAMS = "opt/chorus-launch"
 UNREACHABLE = Path("unreachable").absolute()
 
 # systemd-nspawn takes the cgroup in which it runs for its own, and must see no other hierarchy.
@@ -122,6 +123,13 @@ class Machine:
         self.address = address
         self.login = f"{self.login.split('@')[0]}@{address}"
         self.has_name = False
+
+    def borrow_programs(self, others):
+        """Takes the programs that the tool has copied to another machine, so that it need not send them again."""
+        lender = next((other for other in others if (other.root / PROGRAMS / "current").is_symlink()), None)
+        if lender and not (self.root / PROGRAMS).exists():
+            (self.root / PROGRAMS).mkdir()
+            call("cp", "-a", lender.root / PROGRAMS / "programs", self.root / PROGRAMS)
 
     def run(self, command):
         words = ["ssh", "-n", f"root@{self.address}", command]
