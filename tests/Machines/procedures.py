@@ -506,7 +506,8 @@ def restore(world, cluster, mishap=lambda: None):
         source = source or copy_recording(world, cluster)
         machines = cluster.machines
         for machine in machines:
-            for server in cluster.servers_on(machine):
+            # A removed server has left its data too.
+            for server in sorted(path.name for path in machine.root.glob("var/lib/chorus/*") if path.is_dir()):
                 aside = f"/var/lib/{world.new_name('old')}"
                 world.ssh(
                     machine,

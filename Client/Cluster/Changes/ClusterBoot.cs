@@ -167,8 +167,12 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
         bool hasData = seen.Any(one => one.HasData);
         if (hasData && request.Restore is not null)
         {
+            IEnumerable<string> holders = seen.Where(one => one.HasData).Select(
+                one => target.NameOf(one.Process) + (plan.HostOf(one.Process) is { } host ? $" on {host.Host}" : ""));
             throw ChorusException.Failed(
-                "place_in_use", $"-from: there is data of an earlier cluster in {target.DataPlace(plan)}",
+                "place_in_use",
+                $"-from: there is data of an earlier cluster in {target.DataPlace(plan)}: that of "
+                    + string.Join(", ", holders),
                 "Move it away; nothing was changed");
         }
         // Data that this boot did not make is never set aside.

@@ -190,6 +190,18 @@ public sealed class ServiceLaunchTests : IDisposable
     }
 
     [Fact]
+    public void A_restore_names_the_server_whose_data_is_in_its_way()
+    {
+        File.Move(_folder.PathOf("plan"), _folder.PathOf("plan.old"));
+        File.WriteAllText(PathOf("hosts"), "beta 127.0.0.83\n");
+        _machines.Respond("beta.probe", "stopped");
+
+        Assert.Equal(1, Run($"boot 1 -on systemd:hosts -port 1570 -rsh {_machines.Rsh} -from backup"));
+
+        Assert.Contains("that of node0 on beta", _program.Error);
+    }
+
+    [Fact]
     public void A_failed_restore_leaves_the_former_cluster_its_keys_and_its_machines()
     {
         string former = File.ReadAllText(_keys.TrustedOf("node0"));
