@@ -172,7 +172,18 @@ internal sealed class BucketRestore : IDisposable
     public void OfferHistory(ReplayedState state)
     {
         TopicState restored = state.Store.Topics;
-        StoredMessages stored = ListMessages();
+        StoredMessages stored;
+        try
+        {
+            stored = ListMessages();
+        }
+        catch (ChorusException error)
+        {
+            // The state is whole without the folders of its ancestors, so a hint must not undo the restore.
+            _terminal.Error.WriteLine(
+                $"warning: it is not known whether the bucket has older messages: {error.Message}");
+            return;
+        }
         bool HasOlder(Partition partition) => partition.First > 0
             && !(stored.FirstOf(partition.Topic.Files, partition.Number) >= partition.First);
         if (restored.Topics.Where(topic => !topic.IsCompacted).SelectMany(topic => topic.Partitions).Any(HasOlder))

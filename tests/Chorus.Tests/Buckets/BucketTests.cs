@@ -626,6 +626,24 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         return run;
     }
 
+    [Fact]
+    public async Task A_damaged_link_to_an_ancestor_does_not_undo_a_restore_that_does_not_inherit()
+    {
+        Guid lost;
+        using (var replica = new RunningReplica("a", Folder("a")))
+        {
+            using RunningLogger logger = StartLogger("log0", replica);
+            lost = new Guid((await ClaimedAsync(replica, logger)).ClusterId.Span);
+        }
+        using var root = new S3Bucket(_address, Key, default);
+        BucketFolder.Of(root, lost).Put($"parent/{Guid.NewGuid()}", "damaged"u8.ToArray());
+
+        string error = Restore(ExitCodes.Ok, []).Error;
+
+        Assert.Contains("not known whether the bucket has older messages", error);
+        Assert.True(File.Exists(Path.Combine(Folder("b"), NodeDirectory.IdentityName)));
+    }
+
     private ProgramRun Restore(int exitCode, string[] flags, string data = "b", string? endpoint = null)
     {
         using var client = new ProgramRun();
