@@ -13,7 +13,7 @@ namespace Chorus.Common.Hosting;
 internal static class TopicsVolume
 {
     private const string NoteName = "topics-volume";
-    private const string MarkName = "volume";
+    private const string MarkName = NodeDirectory.VolumeMarkName;
 
     /// <summary>Refuses a start without the volume, and otherwise notes whether there is one.</summary>
     /// <exception cref="ChorusException">It is missing.</exception>
@@ -27,14 +27,21 @@ internal static class TopicsVolume
             throw new ChorusException(
                 ExitCodes.Unreachable, "data_missing",
                 $"{topics.Location} was on a volume of its own, which is not mounted there now",
-                "Mount that volume. If it is lost, and the messages are to be fetched from the other servers, delete "
+                "Mount that volume, and start the server again. To go on with what is there now, and fetch the "
+                    + "missing messages from the other servers, delete "
                     + Path.Combine(data.Location, NoteName));
         }
 
         bool hasVolume = mounts.Of(topics.Location) != mounts.Of(data.Location);
         if (isNoted && !hasVolume)
+        {
             data.Delete(NoteName);
-        else if (hasVolume && !isNoted)
+            data.SyncDirectory();
+        }
+        // Left in a copy of the messages, the mark would later let that folder pass for a volume that covers it.
+        if (!hasVolume && topics.Exists(MarkName))
+            topics.Delete(MarkName);
+        if (hasVolume && !isNoted)
             Note(data, topics);
     }
 
@@ -45,9 +52,10 @@ internal static class TopicsVolume
             topics.Replace(MarkName, $"{MarkName}.tmp", [], isDraft: true);
             data.Replace(NoteName, $"{NoteName}.tmp", [], isDraft: true);
         }
-        catch (DiskFullException)
+        catch (Exception error) when (error is DiskFullException or UnauthorizedAccessException
+            || (error is IOException failure && PosixStorage.IsReadOnly(failure)))
         {
-            // The next start tries again.
+            // The next start tries again. The first message that is stored reports the cause.
         }
     }
 }

@@ -75,6 +75,38 @@ public sealed class TopicsVolumeTests : IDisposable
     }
 
     [Fact]
+    public async Task Such_a_copy_does_not_pass_for_a_later_volume_that_covers_it()
+    {
+        await RunAsync();
+        _mounts.Remove(Topics);
+        await RunAsync();
+        Directory.Move(Topics, Disk);
+        Directory.CreateDirectory(Topics);
+        _mounts.Add(Topics);
+        await RunAsync();
+
+        _mounts.Remove(Topics);
+        Directory.Delete(Topics, recursive: true);
+        Directory.Move(Disk, Topics);
+
+        Assert.Equal("data_missing", Refusal().Code);
+    }
+
+    [Fact]
+    public async Task A_new_data_directory_accepts_a_volume_that_has_had_no_messages()
+    {
+        await RunAsync();
+        Unmount();
+        Directory.Delete(Data, recursive: true);
+        Directory.CreateDirectory(Data);
+        Directory.Move(Disk, Topics);
+
+        using var directory = NodeDirectory.Open(Data, "a", isObserver: false);
+
+        Assert.True(directory.Storage.Exists(NodeDirectory.IdentityName));
+    }
+
+    [Fact]
     public void A_logger_does_not_start_without_the_volume_either()
     {
         using (var directory = NodeDirectory.Open(Data, "log", isObserver: true))

@@ -13,7 +13,8 @@ internal static class EmptyFolder
     /// <summary>Whether a subfolder with this name belongs to the file system.</summary>
     public static bool IsOfVolume(string? name) => VolumeFolders.Contains(name);
 
-    /// <summary>Whether an existing folder holds nothing else.</summary>
-    public static bool Is(string path) => Directory.EnumerateFileSystemEntries(path)
+    /// <summary>Whether an existing folder holds nothing else, apart from a file with a given name.</summary>
+    public static bool Is(string path, string apartFrom = "") => Directory.EnumerateFileSystemEntries(path)
+        .Where(entry => Path.GetFileName(entry) != apartFrom)
         .All(entry => IsOfVolume(Path.GetFileName(entry)) && Directory.Exists(entry));
 }

@@ -14,6 +14,9 @@ namespace Chorus.Common.Log;
 internal sealed class NodeDirectory : IDisposable
 {
     internal const string IdentityName = "node";
+
+    /// <summary>The empty file by which a server recognizes the volume of its folder <c>topics</c>.</summary>
+    internal const string VolumeMarkName = "volume";
     private const string IdentityTempName = "node.tmp";
     private const string LockName = "lock";
     private const string EventFolderName = "log"; // what the process says, as text
@@ -147,7 +150,8 @@ internal sealed class NodeDirectory : IDisposable
         if (storage.List().Any(IsOfNode))
             throw LogDamage.File(storage, IdentityName, "it is missing, although the node's other files exist");
         // A volume for messages may be mounted before the first start.
-        bool IsMounted(string name) => name == "topics" && EmptyFolder.Is(Path.Combine(storage.Location, name));
+        bool IsMounted(string name) =>
+            name == "topics" && EmptyFolder.Is(Path.Combine(storage.Location, name), apartFrom: VolumeMarkName);
         string? foreign = storage.List().FirstOrDefault(name => name is not (IdentityTempName or LockName or PidName))
             ?? Directory.EnumerateDirectories(storage.Location).Select(Path.GetFileName)
                 .FirstOrDefault(name => name != EventFolderName && !EmptyFolder.IsOfVolume(name) && !IsMounted(name!));
