@@ -103,6 +103,25 @@ ENCRYPTION_COST = Excerpt("what", columns={name: name for name in ("encrypted", 
 DRIVERS = Excerpt("key writes", columns={name: name for name in ("built in", "libzmq", "NetMQ", "libzmq, encrypted")}, rows={
     f"{callers} at a time: {title}": f"key writes, {callers} at a time, {name}"
     for callers in ("1", "64") for title, name in (("a second", "per second"), ("servers' CPU, µs each", "servers' CPU µs"))})
+SURVEY = Excerpt("path", columns={"CPU, against": "reference", "ratio": "ratio"}, rows={
+    "JavaScript's `set`, 64 callers": "clients: JavaScript set, 64 callers",
+    "JavaScript's `get`, 64 callers": "clients: JavaScript get, 64 callers",
+    "Python's `set`, 64 callers": "clients: Python set, 64 callers",
+    "Python's `get`, 64 callers": "clients: Python get, 64 callers",
+    "memcached, pipelined `set`": "doors: memcached set, pipelined",
+    "memcached, pipelined `get`": "doors: memcached get, pipelined",
+    "memcached, `get` of 100 keys": "doors: memcached multi-get",
+    "`publish` piped into `repl`": "keys: repl publish",
+    "`incr` piped into `repl`": "keys: repl incr",
+    "`import` with repeated keys": "keys: import, keys repeat",
+    "`export` of large values": "large: export",
+    "`export -at`": "past: export -at",
+    "`export` of a sharded store": "sharded: export",
+    "`Logger dump`": "state: Logger dump",
+    "pages of messages over HTTP": "topics: HTTP pages",
+    "an HTTP stream of 256 partitions": "topics: HTTP stream, 256 partitions",
+    "an idle cluster with 1,000 work queues": "idle: the same with topics",
+})
 
 COMMANDS = {
     "encrypted": Command("bench/encrypted peers", 220, "--reps 1 --dur 1", [ENCRYPTED_PEERS], takes_old=False),
@@ -118,6 +137,7 @@ COMMANDS = {
     "topics": Command("bench/topics pipeline latency", 360, "--reps 1 --dur 1", [PIPELINE, DELIVERY]),
     "fanout": Command("bench/fanout", 1100, "--reps 1 --dur 2", [SUBSCRIBERS, RESUMING, BACKLOG], takes_old=False),
     "keys": Command("bench/topics keys", 160, "--reps 1 --messages 20000", [KEY_READS]),
+    "wide": Command("bench/wide", 600, "--scale 0.2", [SURVEY], takes_old=False),
     "past": Command("bench/past key", 200, "--reps 1 --changes 20000", [Excerpt("the Logger")], takes_old=False),
     "order": Command("bench/topics order", 120, "--reps 1 --dur 1", [Excerpt("handlers")], takes_old=False),
     "recovery": Command("bench/recovery", 40, "--repeats 1 --commands 20000", [MEASURED]),
