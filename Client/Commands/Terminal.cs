@@ -49,6 +49,10 @@ internal sealed record Terminal
     /// <summary>Folder that relative paths start from.</summary>
     public string Folder { get; init; } = Environment.CurrentDirectory;
 
+    /// <summary>What to type here to run a program. In a checkout or an archive, it is not on the PATH.</summary>
+    public string CommandFor(string program) =>
+        File.Exists(Path.Combine(Folder, "bin", program)) ? $"bin/{program}" : program;
+
     /// <summary>The full path of a file that the user named.</summary>
     /// <exception cref="ChorusException">It is a folder, which .NET would report as denied access.</exception>
     public string PathOfFile(string name) => Path.Combine(Folder, name) is var path && !Directory.Exists(path)

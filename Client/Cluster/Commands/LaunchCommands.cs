@@ -58,8 +58,7 @@ internal sealed class LaunchCommands(CommandContext commands)
                 int exitCode = await ShowAsync(launcher, answer).ConfigureAwait(false);
                 if (UpCommand.NoteOn(plan, request) is { } note)
                     context.Warn(note);
-                // In a checkout or an archive, the programs are not on the PATH.
-                bool hasBin = File.Exists(Path.Combine(commands.Terminal.Folder, "bin", "Client"));
+                string client = commands.Terminal.CommandFor("Client");
                 string variable = $"CHORUS_SERVERS={launcher.ClientOf(0).Servers}";
                 if (plan is { IsSecure: true, UsesSsh: false })
                 {
@@ -69,7 +68,7 @@ internal sealed class LaunchCommands(CommandContext commands)
                     variable = $"CHORUS_KEYRING={ShellWord.Of(application)}";
                 }
                 context.Report(
-                    UpCommand.NextSteps(hasBin ? "bin/Client" : "Client", variable, parsed.GetValue(_verbs.Folder)));
+                    UpCommand.NextSteps(client, variable, parsed.GetValue(_verbs.Folder)));
                 return exitCode;
             },
             [.. up.Flags, _verbs.Wait]).WithExamples(

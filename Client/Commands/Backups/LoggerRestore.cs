@@ -75,8 +75,8 @@ internal sealed class LoggerRestore
     /// <summary>How to start the Logger that inherits.</summary>
     public string HeirAdvice(bool isShard) => isShard
         ? "when all shards are restored and bound again, start one Logger with -shards, the -id of the home's "
-            + $"recording, {HeirFolderFlag}, and -join naming a node of the home"
-        : $"then start the Logger with -id {HeirName} {HeirFolderFlag}, and -join naming that node";
+            + $"recording, {HeirFolderFlag}, its usual -raft, and -join naming a node of the home"
+        : $"then start the Logger with -id {HeirName} {HeirFolderFlag}, its usual -raft, and -join naming that node";
 
     /// <summary>Chooses the folder of the Logger that inherits, and refuses one that is in use.</summary>
     /// <param name="logFolder">The value of <c>-logfolder</c>; null: beside the data directory.</param>

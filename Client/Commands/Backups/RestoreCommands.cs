@@ -371,9 +371,9 @@ internal sealed class RestoreCommands(CommandContext context)
 
     private static string Given(string name, string value) => value.Length > 0 ? $" {name} {ShellWord.Of(value)}" : "";
 
-    private static string ProgramOf(ReplayedState state) => SlotGeometry.TryParse(state.StateBase, out var slots)
-        ? $"DiskStorage -slots {slots.Slots} -slotsize {slots.SlotBytes}"
-        : "Kvstore";
+    private string ProgramOf(ReplayedState state) => SlotGeometry.TryParse(state.StateBase, out var slots)
+        ? $"{context.Terminal.CommandFor("DiskStorage")} -slots {slots.Slots} -slotsize {slots.SlotBytes}"
+        : context.Terminal.CommandFor("Kvstore");
 
     // Nodes on other machines cannot join at a loopback address, and a server opens no other one without keys.
     private static string JoinFlags(Member founder)
@@ -385,7 +385,7 @@ internal sealed class RestoreCommands(CommandContext context)
                 + Given("-keyring", Keyring.ChosenFolder ?? KeyringFolder.Default);
     }
 
-    private static string Text(
+    private string Text(
         ReplayedState state, ulong digest, ShardPart? part, Member founder, string data, Guid? clusterId,
         string? heirAdvice)
     {

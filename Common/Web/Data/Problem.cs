@@ -78,7 +78,7 @@ internal sealed record Problem(int Status, string Code, string Title, string Det
         {
             404 => "Write it with PUT; GET /key?keys lists those that exist",
             412 => "Read the key again, and use its ETag",
-            413 => "Send a shorter key or value",
+            413 => "Send a shorter key or value, or read fewer keys at once",
             _ => "",
         };
         return new Problem(status, code, title, result.Message.Length > 0 ? result.Message : title, cure)

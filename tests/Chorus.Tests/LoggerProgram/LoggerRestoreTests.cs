@@ -365,11 +365,14 @@ public sealed class LoggerRestoreTests : IDisposable
     public async Task The_line_that_starts_a_restored_node_can_be_pasted()
     {
         await RecordFilesAsync(1);
+        Directory.CreateDirectory(Folder("bin"));
+        File.WriteAllBytes(Folder("bin/Kvstore"), []);
 
         Assert.Equal(ExitCodes.Ok, _program.Run("restore", "log0", "-data", "R&D's disk/n0", "-id", "n0"));
 
         string line = _program.Out.Split('\n').Single(one => one.StartsWith("start it: ", StringComparison.Ordinal));
         Assert.Equal(["-data", Folder("R&D's disk/n0"), "-hjoin", ":13000"], ShellWords.Split(line)[0][^4..]);
+        Assert.StartsWith("start it: bin/Kvstore -id", line, StringComparison.Ordinal);
     }
 
     [Fact]
