@@ -239,11 +239,11 @@ internal sealed class DoorConnection(Stream stream, DoorCounters counters, Memor
             _buffer.AsSpan(_start, _end - _start).CopyTo(_buffer);
             (_start, _end) = (0, _end - _start);
         }
-        if (_end == _buffer.Length)
+        if (wasFull && _buffer.Length < SmallBytes)
+            Resize(SmallBytes);
+        else if (_end == _buffer.Length)
             Resize(4 * _buffer.Length);
         else if (_end == 0 && _buffer.Length > SmallBytes)
-            Resize(SmallBytes);
-        else if (wasFull && _buffer.Length < SmallBytes)
             Resize(SmallBytes);
         else if (wasFull && _end > 0 && _buffer.Length < PipelinedBytes && !IsCrowded)
             Resize(PipelinedBytes);

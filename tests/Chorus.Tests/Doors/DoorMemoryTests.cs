@@ -21,7 +21,7 @@ public sealed class DoorMemoryTests
         Assert.True(budget.TryTake(1 << 20));
         using (var connection = new DoorConnection(new NetworkStream(socket), new DoorCounters(), budget, default))
         {
-            client.Send($"get a\r\n{new string('v', 5_000)}\r\nget {new string('k', 9_000)}\r\n");
+            client.Send($"get a\r\n{new string('v', 5_000)}\r\nget {new string('k', 17_000)}\r\n");
             Assert.Equal(5, (await connection.ReadLineAsync(_ => 1 << 20))?.Length);
             Assert.NotNull(await connection.ReadBlockAsync(5_000));
             await Assert.ThrowsAsync<IOException>(() => connection.ReadLineAsync(_ => 1 << 20).AsTask());
