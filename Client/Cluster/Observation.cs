@@ -45,7 +45,7 @@ internal sealed record Observation(ServerProcess Process, ProcessState State)
     /// <summary>Whether it shows that its group has a leader.</summary>
     public bool ShowsLeader { get; init; }
 
-    /// <summary>The status of its leader, if that is none of the observed nodes, as when it was started by hand.
+    /// <summary>The status of the leader if it is not an observed node, such as one that was started by hand.
     /// </summary>
     public Status? OtherLeader { get; init; }
 
