@@ -28,7 +28,7 @@ kind_of() {
 # hash_sources KIND: leaves out what checks of this kind do not use. A new folder therefore counts for all of them.
 hash_sources() {
   local prefix others=(-name '*.md') used=(-path './tests/Chorus.Tests/Fixtures/*')
-  local unused=(.github/ bench/ docs/ scripts/{checks/,test-} tests/{Browser,Machines,Packages}/ clients/{javascript/test,python/tests}/)
+  local unused=(.github/ bench/ docs/ tests/{Browser,Clients,Docs,Machines,Packages}/ clients/{javascript/test,python/tests}/)
   case $1 in
     all) hash_files; return ;;
     simulation) unused+=(clients/ tests/Chorus.{Tests,LibraryTests,ExampleTests,SystemTest}/) ;;
@@ -41,6 +41,7 @@ hash_sources() {
   if [ "$1" = script ]; then
     # Scripts run the commands of the guides, but not those of the pages of figures.
     used+=(-o -path './docs/*.md' ! -path './docs/*/*' ! -name performance.md -o -path './examples/*')
+    used+=(-o -path ./tests/Docs/pages.sh -o -path ./tests/Clients/try-keyring)
   fi
   for prefix in "${unused[@]}"; do others+=(-o -path "./$prefix*"); done
   hash_files \( "${used[@]}" -o ! \( "${others[@]}" \) \)
@@ -50,16 +51,17 @@ hash_sources() {
 hash_own() {
   local file others=() paths=(-path "./${1:-}")
   case ${1:-} in
-    scripts/test-docs | scripts/test-machines) others=(README.md) ;;
-    scripts/test-image) others=(README.md scripts/test-docs) ;;
-    scripts/checks/test-packages) others=(README.md NOTICE.md 'tests/Packages/*') ;;
-    scripts/checks/test-clients | scripts/checks/test-keyring | scripts/checks/test-frameworks) others=('clients/*') ;;
-    scripts/checks/test-profiles) others=('bench/lib/*.py') ;;
-    tests/Browser/test-pages) others=('tests/Browser/*') ;;
-    tests/Machines/test-walk) others=('tests/Machines/*') ;;
-    # It upgrades from the last release that the changelog names.
-    scripts/checks/test-systemd) grep -s -m 1 -o '(commit .*)$' CHANGELOG.md | tr -d '\n' ;;
-    scripts/test-* | scripts/checks/*) ;;
+    tests/Docs/test-docs) others=(README.md) ;;
+    tests/Packages/test-image) others=(README.md tests/Docs/test-docs tests/Packages/docker.sh 'tests/Machines/*') ;;
+    tests/Packages/test-packages) others=(README.md NOTICE.md 'tests/Packages/*.cs') ;;
+    tests/Packages/test-profiles) others=('bench/lib/*.py') ;;
+    tests/Clients/* | tests/Docs/test-frameworks) others=('clients/*') ;;
+    tests/Browser/*) others=('tests/Browser/*') ;;
+    tests/Machines/*)
+      others=(README.md 'tests/Machines/*')
+      # Some of these upgrade from the last release that the changelog names.
+      grep -s -m 1 -o '(commit .*)$' CHANGELOG.md | tr -d '\n' ;;
+    tests/*) ;;
     *) return ;;
   esac
   for file in "${others[@]}"; do paths+=(-o -path "./$file"); done

@@ -54,7 +54,7 @@ class Terminal:
 
     def guide(self, pattern):
         """Runs the first block of the guide to production that has such a line."""
-        script = 'root=$1; . "$root/scripts/lib/pages.sh"; block docs/production.md "$2"'
+        script = 'root=$1; . "$root/tests/Docs/pages.sh"; block docs/production.md "$2"'
         block = self._world.run(["bash", "-c", script, "-", ROOT, pattern]).output
         expect(block, f"the guide has a block with '{pattern}'")
         for line in filter(None, re.sub(r"\\\n", "", block).splitlines()):

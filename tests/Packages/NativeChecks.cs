@@ -1,4 +1,4 @@
-// What can go wrong only in a native program. scripts/checks/test-packages publishes this with the example of
+// What can go wrong only in a native program. tests/Packages/test-packages publishes this with the example of
 // docs/dotnet.md.
 using System.Text.Json.Serialization;
 using Chorus.Common.Client;

@@ -1,4 +1,4 @@
-// Needs the replica at CHORUS_URL that scripts/checks/test-clients starts.
+// Needs the replica at CHORUS_URL that tests/Clients/test-clients starts.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";

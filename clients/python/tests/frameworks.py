@@ -1,4 +1,4 @@
-"""Runs the programs of the guides, beside which scripts/checks/test-frameworks has put this file."""
+"""Runs the programs of the guides, beside which tests/Docs/test-frameworks has put this file."""
 
 import http.client
 import logging

@@ -1,4 +1,4 @@
-"""Needs the replica at CHORUS_URL that scripts/checks/test-clients starts."""
+"""Needs the replica at CHORUS_URL that tests/Clients/test-clients starts."""
 
 import os
 import unittest

@@ -1,4 +1,4 @@
-"""Reads, and the example of event sourcing. Needs the replica at CHORUS_URL that scripts/checks/test-clients starts."""
+"""Reads, and the example of event sourcing. Needs the replica at CHORUS_URL that tests/Clients/test-clients starts."""
 
 import json
 import logging

@@ -2,7 +2,7 @@ using Chorus.Client.Cluster;
 
 namespace Chorus.Tests.ClientProgram;
 
-/// <summary>What <c>Client cluster up</c> decides. <c>scripts/test-docs</c> runs it with real servers.</summary>
+/// <summary>What <c>Client cluster up</c> decides. <c>tests/Docs/test-docs</c> runs it with real servers.</summary>
 public sealed class ClusterUpTests
 {
     private static readonly BootRequest Up = new(3) { IsUp = true };

@@ -7,7 +7,7 @@ using k8s.Models;
 
 namespace Chorus.Tests.Deployment;
 
-/// <summary>Quick checks of the manifests; scripts/test-kubernetes runs them.</summary>
+/// <summary>Quick checks of the manifests; tests/Machines/test-kubernetes runs them.</summary>
 public sealed partial class ManifestTests
 {
     private static readonly string[] Manifests =

@@ -8,7 +8,7 @@ using Chorus.Tests.Log;
 
 namespace Chorus.Tests.Hosting;
 
-/// <summary>What the profiles hold. That pprof itself reads them is checked by scripts/checks/test-profiles.</summary>
+/// <summary>What the profiles hold. That pprof itself reads them is checked by tests/Packages/test-profiles.</summary>
 [Collection(nameof(MeasuringAlone))]
 public sealed class PprofTests : IDisposable
 {

@@ -42,7 +42,7 @@ public sealed partial class DocumentationTests
         [
             .. from file in Repository.Files
                where Path.GetExtension(file) is ".cs" or ".proto" or ".targets" || Repository.IsIn(file, "clients")
-                   || file is "monitoring/alerts.yml" or "scripts/checks/test-packages"
+                   || file is "monitoring/alerts.yml" or "tests/Packages/test-packages"
                from Match word in WordPattern().Matches(Repository.Read(file))
                select word.Value,
         ];
@@ -90,6 +90,6 @@ public sealed partial class DocumentationTests
     [GeneratedRegex(@"\]\(<?([^)\s>]+)>?\)")]
     private static partial Regex LinkPattern();
 
-    [GeneratedRegex(@"(?<![\w/])(?:\./)?((?:scripts|bench|examples)/[\w.-]*\w)")]
+    [GeneratedRegex(@"(?<![\w/])(?:\./)?((?:scripts|bench|examples|tests/[A-Z][a-z]+)/[\w.-]*\w)")]
     private static partial Regex ScriptPattern();
 }

@@ -5,6 +5,12 @@ namespace Chorus.Tests.House;
 /// <summary>Names of tests, and scripts that can be run.</summary>
 public sealed partial class HabitTests
 {
+    private static readonly string[] ScriptFolders =
+    [
+        "scripts", "bench", "examples", ".ci",
+        "tests/Browser", "tests/Clients", "tests/Docs", "tests/Machines", "tests/Packages",
+    ];
+
     [Fact]
     public void Test_names_are_sentences() => Repository.Expect(
         "Leader_does_not_commit_an_entry_of_a_previous_term: at least three words, joined by underscores.",
@@ -42,7 +48,7 @@ public sealed partial class HabitTests
         select file);
 
     private static bool IsScript(string file) =>
-        Repository.IsIn(file, "scripts", "bench", "examples", ".ci") && !Path.HasExtension(file);
+        Repository.IsIn(file, ScriptFolders) && !Path.HasExtension(file);
 
     private static bool IsExecutable(string file) =>
         OperatingSystem.IsWindows()

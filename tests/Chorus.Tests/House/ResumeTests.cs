@@ -10,9 +10,9 @@ public sealed class ResumeTests
         set -eu
         . "$1/scripts/lib/stages.sh"
         unset CHORUS_ZMQ
-        mkdir -p artifacts Common docs scripts/checks tests/Chorus.{Tests,LibraryTests,SystemTest,PlatformCheck}
-        mkdir -p bench/lib tests/Mutants clients/python/tests clients/javascript/test tests/Packages
-        touch Common/A.cs scripts/checks/test-profiles
+        mkdir -p artifacts Common docs scripts tests/Chorus.{Tests,LibraryTests,SystemTest,PlatformCheck}
+        mkdir -p bench/lib tests/Mutants clients/python/tests clients/javascript/test tests/{Docs,Machines,Packages}
+        touch Common/A.cs tests/Packages/test-profiles
         record=artifacts/passed resume=1 check=("$2" "$3")
         . "$1/scripts/lib/resume.sh"
         inputs=$(inputs_of "${check[@]}")
@@ -26,10 +26,11 @@ public sealed class ResumeTests
     [LinuxTheory]
     [InlineData("echo >Common/A.cs", "repeated")]
     [InlineData("echo >scripts/build", "repeated")]
-    [InlineData("echo >scripts/checks/test-profiles", "repeated")]
+    [InlineData("echo >tests/Packages/test-profiles", "repeated")]
     [InlineData("echo >bench/lib/harness.py", "repeated")]
     [InlineData("echo >docs/tutorial.md", "repeated")]
-    [InlineData("echo >scripts/checks/test-pages", "skipped")]
+    [InlineData("echo >tests/Docs/pages.sh", "repeated")]
+    [InlineData("echo >tests/Packages/test-wine", "skipped")]
     [InlineData("echo >docs/performance.md", "skipped")]
     [InlineData("resume=0 recorded another || true", "skipped")]
     [InlineData("resume=0 recorded profiles || true", "repeated")]
@@ -37,7 +38,7 @@ public sealed class ResumeTests
     [InlineData("record=artifacts/passed-long note_failed profiles", "repeated")]
     [InlineData("CHORUS_ZMQ=native", "repeated")]
     public void A_pass_lasts_until_its_inputs_change_or_its_check_starts_again(string change, string expected) =>
-        Assert.Equal(expected, Resume("profiles", "scripts/checks/test-profiles", afterPass: change));
+        Assert.Equal(expected, Resume("profiles", "tests/Packages/test-profiles", afterPass: change));
 
     [LinuxTheory]
     [InlineData("mutants", "scripts/simulate", "tests/Mutants/a.patch", "tests/Chorus.Tests/A.cs")]
@@ -45,18 +46,18 @@ public sealed class ResumeTests
     [InlineData("tests: Chorus.Tests over NetMQ", "", "tests/Chorus.Tests/A.cs", "docs/tutorial.md")]
     [InlineData("tests: Chorus.LibraryTests", "", "tests/Chorus.LibraryTests/A.cs", "docs/tutorial.md")]
     [InlineData("tests: Chorus.Tests", "", "docs/performance.md", "artifacts/a.log")]
-    [InlineData("a build under Wine", "scripts/test-wine", "tests/Chorus.PlatformCheck/A.cs", "docs/tutorial.md")]
+    [InlineData("a build under Wine", "tests/Packages/test-wine", "tests/Chorus.PlatformCheck/A.cs", "docs/tutorial.md")]
     [InlineData("partition trial", "scripts/partition-trial", "Common/A.cs", "tests/Chorus.SystemTest/A.cs")]
-    [InlineData("docs", "scripts/test-docs", "README.md", "tests/Chorus.SystemTest/A.cs")]
-    [InlineData("the archive without .NET", "scripts/test-image", "tests/Chorus.SystemTest/A.cs", "NOTICE.md")]
-    [InlineData("packages", "scripts/checks/test-packages", "NOTICE.md", "CHANGELOG.md")]
-    [InlineData("packages", "scripts/checks/test-packages", "tests/Packages/A.cs", "clients/python/tests/model.py")]
-    [InlineData("a client", "scripts/checks/test-clients", "clients/python/tests/model.py", "tests/Packages/A.cs")]
-    [InlineData("a client", "scripts/checks/test-clients", "clients/javascript/test/a.js", "tests/Packages/A.cs")]
-    [InlineData("keyring", "scripts/checks/test-keyring", "clients/javascript/test/a.js", "tests/Packages/A.cs")]
-    [InlineData("pytest", "scripts/checks/test-frameworks", "clients/python/tests/a.py", "tests/Packages/A.cs")]
+    [InlineData("docs", "tests/Docs/test-docs", "README.md", "tests/Chorus.SystemTest/A.cs")]
+    [InlineData("the archive without .NET", "tests/Packages/test-image", "tests/Chorus.SystemTest/A.cs", "NOTICE.md")]
+    [InlineData("packages", "tests/Packages/test-packages", "NOTICE.md", "CHANGELOG.md")]
+    [InlineData("packages", "tests/Packages/test-packages", "tests/Packages/A.cs", "clients/python/tests/model.py")]
+    [InlineData("a client", "tests/Clients/test-clients", "clients/python/tests/model.py", "tests/Packages/A.cs")]
+    [InlineData("a client", "tests/Clients/test-clients", "clients/javascript/test/a.js", "tests/Packages/A.cs")]
+    [InlineData("keyring", "tests/Clients/test-keyring", "clients/javascript/test/a.js", "tests/Packages/A.cs")]
+    [InlineData("pytest", "tests/Docs/test-frameworks", "clients/python/tests/a.py", "tests/Packages/A.cs")]
     [InlineData("system test", "scripts/system-test", "clients/python/tests/shop.py", "clients/python/tests/a.py")]
-    [InlineData("ssh", "scripts/test-ssh", "clients/javascript/test/admitted.mjs", "clients/javascript/test/a.js")]
+    [InlineData("ssh", "tests/Machines/test-ssh", "clients/javascript/test/admitted.mjs", "clients/python/tests/a.py")]
     public void A_check_is_repeated_only_for_its_own_files(string title, string program, string used, string unused)
     {
         Assert.Equal("repeated", Resume(title, program, afterPass: $"echo >{used}"));
@@ -67,14 +68,14 @@ public sealed class ResumeTests
     [InlineData("echo '- Another change.' >CHANGELOG.md", "skipped")]
     [InlineData("echo '## 1.0.0 (commit abc123)' >CHANGELOG.md", "repeated")]
     public void The_upgrade_under_systemd_is_repeated_after_a_release(string change, string expected) =>
-        Assert.Equal(expected, Resume("systemd", "scripts/checks/test-systemd", afterPass: change));
+        Assert.Equal(expected, Resume("systemd", "tests/Machines/test-systemd", afterPass: change));
 
     [LinuxTheory]
     [InlineData("echo >tests/Chorus.SystemTest/A.cs", "")]
     [InlineData("echo >README.md", "rm README.md")]
     [InlineData("echo >Common/B.cs", "rm Common/B.cs")]
     public void A_pass_does_not_count_if_its_sources_were_edited_during_the_run(string duringRun, string afterPass) =>
-        Assert.Equal("repeated", Resume("the archive without .NET", "scripts/test-image", afterPass, duringRun));
+        Assert.Equal("repeated", Resume("the archive without .NET", "tests/Packages/test-image", afterPass, duringRun));
 
     private static string Resume(string title, string program, string afterPass, string duringRun = "")
     {
