@@ -3,7 +3,7 @@ using Chorus.Common.Protocol;
 
 namespace Chorus.Doors;
 
-/// <summary>Consecutive <c>get</c>, <c>gets</c> and <c>mg</c> commands, whose keys are read at one index.</summary>
+/// <summary>Consecutive <c>get</c>, <c>gets</c> and <c>mg</c> commands, whose keys are read at one moment.</summary>
 internal sealed class GetRun(MemcachedSession session) : IRequestRun
 {
     // The size of a response is known only when it has arrived, too late for the budget. Larger values are read singly.
@@ -35,8 +35,16 @@ internal sealed class GetRun(MemcachedSession session) : IRequestRun
         KeyReads reads;
         try
         {
-            reads = await session.Store.Queries(ReadMode.Server, CancellationToken.None).ReadManyAsync(_keys, BytesMax)
-                .ConfigureAwait(false);
+            KeyQueries queries = session.Store.Queries(ReadMode.Server, CancellationToken.None);
+            reads = await queries.ReadManyAsync(_keys, BytesMax).ConfigureAwait(false);
+            // Shards answer at different moments, so a later request may have been read before an earlier one. Entries
+            // that a second read finds unchanged all held at the moment between the two.
+            if (_requests.Count > 1 && reads.Index == 0)
+            {
+                KeyReads again = await queries.ReadManyAsync(_keys, BytesMax).ConfigureAwait(false);
+                if (reads.Entries.Zip(again.Entries, IsUnchanged).Contains(false))
+                    return false;
+            }
         }
         catch (ClientException failure)
         {
@@ -45,9 +53,6 @@ internal sealed class GetRun(MemcachedSession session) : IRequestRun
             _requests.ForEach(_ => session.AnswerFailure(failure.Result, isQuiet: false));
             return true;
         }
-        // The store has turned out to be sharded, so a later request may have been read before an earlier one.
-        if (_requests.Count > 1 && reads.Index == 0)
-            return false;
         // A single read makes the store begin to count versions.
         if (_requests.Exists(request => request.NeedsVersion) && reads.Entries.Any(entry => entry is { Version: 0 }))
             return false;
@@ -58,6 +63,12 @@ internal sealed class GetRun(MemcachedSession session) : IRequestRun
         await AnswerAsync(reads.Entries).ConfigureAwait(false);
         return true;
     }
+
+    // A touch keeps the version, and a store that has had no edit counts none.
+    private static bool IsUnchanged(KeyEntry? first, KeyEntry? second) => first is null || second is null
+        ? first == second
+        : first.Version == second.Version && first.Expires == second.Expires
+            && first.Value.Span.SequenceEqual(second.Value.Span);
 
     private bool TryAddMeta(Words words)
     {

@@ -3,16 +3,16 @@ using Chorus.Common.Protocol;
 namespace Chorus.Doors;
 
 /// <summary>
-/// Serves consecutive requests of one kind, which a client has sent without waiting, by one request to the store. That
-/// keeps their order over a fail-over, which requests that merely overlap would not. See "Pipelines of memcached" in
-/// <c>docs/design/state-machines.md</c>.
+/// Serves consecutive requests of one kind, which a client has sent without waiting, together. A run ends before the
+/// next begins, which keeps their order over a fail-over, as requests that merely overlap would not. See "Pipelines of
+/// memcached" in <c>docs/design/state-machines.md</c>.
 /// </summary>
 internal sealed class Pipeline(MemcachedSession session)
 {
     /// <summary>Most requests of one run; an edit has no more steps.</summary>
     private const int RequestsMax = KvEditView.StepsMax;
 
-    // The requests of a refused run that are still to be served one at a time.
+    // The requests of a declined run that are still to be served one at a time.
     private int _singleRequests;
 
     /// <summary>
@@ -45,8 +45,6 @@ internal sealed class Pipeline(MemcachedSession session)
 
     private (int Requests, int Bytes) Gather(IRequestRun run, Words words)
     {
-        // Shards have no common order, so there each request waits for the one before it.
-        int requestsMax = session.Store.Routed.IsSharded ? 1 : RequestsMax;
         var input = new BufferedInput(session.Connection.Buffered);
         int requests = 0;
         int bytes = 0;
@@ -54,7 +52,7 @@ internal sealed class Pipeline(MemcachedSession session)
         {
             requests++;
             bytes = input.ReadBytes;
-            if (requests == requestsMax || !input.TryReadLine(out ReadOnlyMemory<byte> line))
+            if (requests == RequestsMax || !input.TryReadLine(out ReadOnlyMemory<byte> line))
                 break;
             words = Words.Of(line);
         }

@@ -63,17 +63,19 @@ internal sealed class StorageCommands(MemcachedSession session)
         if (await ReadValueAsync(line.ValueBytes, isQuiet).ConfigureAwait(false) is not { } value)
             return;
         Interlocked.Increment(ref session.Counters.Sets);
-        // What every version of the store knows, and what it does fastest.
-        ClientResult result = command == "set" && line.Flags == 0 && line.Expiry.IsNever
-            ? await session.Store.SetAsync(key, value).ConfigureAwait(false)
-            : await session.Store.EditAsync(line.Expiry.For(EditOf(command, key, line.Version) with
-            {
-                Value = value,
-                Flags = line.Flags,
-            })).ConfigureAwait(false);
+        ClientResult result = command == "set"
+            ? await SetAsync(line, key, value).ConfigureAwait(false)
+            : await session.Store.EditAsync(WithCondition(line.EditOf(key, value), command, line.Version))
+                .ConfigureAwait(false);
         Answer(result, isQuiet, "STORED\r\n", isCas ? "NOT_FOUND\r\n" : "NOT_STORED\r\n",
             isCas ? "EXISTS\r\n" : "NOT_STORED\r\n");
     }
+
+    /// <summary>Writes the value of a <c>set</c>, if possible by the command that the store applies fastest.</summary>
+    public ValueTask<ClientResult> SetAsync(StorageLine line, ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value) =>
+        line.Flags == 0 && line.Expiry.IsNever
+            ? session.Store.SetAsync(key, value)
+            : session.Store.EditAsync(line.EditOf(key, value));
 
     /// <summary><c>delete KEY [0] [noreply]</c></summary>
     public async ValueTask DeleteAsync(Words words)
@@ -242,14 +244,13 @@ internal sealed class StorageCommands(MemcachedSession session)
         return true;
     }
 
-    private static KeyEdit EditOf(string command, byte[] key, ulong version) => command switch
+    private static KeyEdit WithCondition(KeyEdit put, string command, ulong version) => command switch
     {
-        "add" => new KeyEdit(key) { Presence = KvPresence.Absent },
-        "replace" => new KeyEdit(key) { Presence = KvPresence.Present },
-        "append" => new KeyEdit(key, KvEdit.Append) { Presence = KvPresence.Present },
-        "prepend" => new KeyEdit(key, KvEdit.Prepend) { Presence = KvPresence.Present },
-        "cas" => new KeyEdit(key) { Version = version },
-        _ => new KeyEdit(key),
+        "add" => put with { Presence = KvPresence.Absent },
+        "replace" => put with { Presence = KvPresence.Present },
+        "append" => put with { Edit = KvEdit.Append, Presence = KvPresence.Present },
+        "prepend" => put with { Edit = KvEdit.Prepend, Presence = KvPresence.Present },
+        _ => put with { Version = version },
     };
 
     private void Answer(in ClientResult result, bool isQuiet, string done, string absent, string refused)

@@ -1,3 +1,5 @@
+using Chorus.Common.Client;
+
 namespace Chorus.Doors;
 
 /// <summary>
@@ -35,4 +37,8 @@ internal readonly record struct StorageLine
             return line;
         return line with { IsSound = true, Flags = (uint)flags, Expiry = new Exptime(seconds), Version = version };
     }
+
+    /// <summary>The edit that stores a value with the flags and the expiry of this line.</summary>
+    public KeyEdit EditOf(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value) =>
+        Expiry.For(new KeyEdit(key) { Value = value, Flags = Flags });
 }

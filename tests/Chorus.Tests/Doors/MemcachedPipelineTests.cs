@@ -1,7 +1,9 @@
 using System.Net.Sockets;
 using System.Text;
+using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
+using Chorus.Tests.ClientProgram;
 using Chorus.Tests.Log;
 using Chorus.Tests.Properties;
 using Chorus.Tests.Shards;
@@ -96,11 +98,15 @@ public sealed class MemcachedPipelineTests
         line.Expect("END\r\n");
     }
 
-    [Fact]
-    public async Task Any_requests_get_the_same_answers_together_as_one_at_a_time()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Any_requests_get_the_same_answers_together_as_one_at_a_time(bool isSharded)
     {
-        using RunningServer server = await StartAsync("-valuemax", "4");
-        Gen<string> key = Gen.OneOf("@a", "@b", "@c", "@d", "@e");
+        using RunningStore store = isSharded
+            ? TwoGroups(out _, out _, "-valuemax", "4")
+            : new RunningStore("-memcached", $":{_port}", "-valuemax", "4");
+        Gen<string> key = Gen.OneOf("@a", "@b", "@c", "{@}d", "{@}e", "{@}f");
         Gen<string> set = Gen.Select(
             key, Gen.OneOf("0 0", "7 0", "0 900", "0 -1", "x 0"), Gen.OneOf("", "1", "\r\n", "large"),
             (name, numbers, value) => $"set {name} {numbers} {value.Length}\r\n{value}\r\n");
@@ -113,7 +119,7 @@ public sealed class MemcachedPipelineTests
     }
 
     [Fact]
-    public void Joined_sets_do_not_speak_against_sharding_and_are_written_in_order_to_the_shards()
+    public void Joined_sets_do_not_speak_against_sharding_and_are_written_to_the_shards()
     {
         using var store = new RunningStore("-memcached", $":{_port}");
         store.Run("wait");
@@ -141,9 +147,89 @@ public sealed class MemcachedPipelineTests
     }
 
     [Fact]
-    public async Task Sets_keep_their_order_when_the_leader_is_killed_in_the_middle_of_a_pipeline()
+    public async Task While_slots_move_a_get_sees_exactly_the_earlier_sets_and_each_set_is_applied_once()
+    {
+        using var store = new RunningStore("-memcached", $":{_port}");
+        store.Init();
+        store.Start("b");
+        string[] keys = [.. Enumerable.Range(0, 60).Select(number => $"k{{{number % 40}}}{number}")];
+        string ForAll(Func<string, string> text) => string.Concat(keys.Select(text));
+        using var line = new TextLine(_port);
+        List<string> values = [];
+
+        Task moves = Task.Run(() =>
+        {
+            store.Join("b");
+            store.Wait();
+        });
+        do
+        {
+            string[] next = [.. Enumerable.Range(values.Count, 3).Select(number => $"{number:d6}")];
+            line.Send(string.Concat(next.Select(value =>
+                ForAll(key => $"set {key} 0 0 6\r\n{value}\r\n") + ForAll(key => $"get {key}\r\n"))));
+            foreach (string value in next)
+                line.Expect(ForAll(_ => "STORED\r\n") + ForAll(key => $"VALUE {key} 0 6\r\n{value}\r\nEND\r\n"));
+            values.AddRange(next);
+        }
+        while (!moves.IsCompleted);
+        await moves;
+
+        await using var reader = new KeyValueStore(Waiting.PatientOptions(store.Home.ClientAddress));
+        ILookup<string, string> history = await reader.HistoryAsync("k", new HistoryOptions { IsPrefix = true })
+            .ToLookupAsync(change => change.Key, change => Encoding.ASCII.GetString(change.Value.Span));
+        Assert.All(keys, key => Assert.Equal(values, history[key]));
+    }
+
+    [Fact]
+    public async Task Gets_across_shards_never_see_a_later_set_with_noreply_and_then_miss_an_earlier_one()
+    {
+        using RunningStore store = TwoGroups(out string first, out string second);
+        using TextLine writer = new(_port), reader = new(_port);
+        string Sets(int number) =>
+            $"set {first} {number} 0 0 noreply\r\n\r\nset {second} {number} 0 0 noreply\r\n\r\n";
+        writer.Ask($"{Sets(0)}mn\r\n", "MN\r\n");
+
+        Task writes = Task.Run(() =>
+        {
+            foreach (int[] numbers in Enumerable.Range(1, 500).Chunk(10))
+                writer.Ask($"{string.Concat(numbers.Select(Sets))}mn\r\n", "MN\r\n");
+        });
+        do
+        {
+            // At any moment, the number of the first key equals that of the second or is one ahead.
+            reader.Send($"mg {second} f\r\nmg {first} f\r\nmg {second} f\r\n");
+            int[] seen = [.. Enumerable.Range(0, 3).Select(_ => int.Parse(reader.Ask("")["HD f".Length..]))];
+            Assert.True(seen[0] <= seen[1] && seen[1] <= seen[2] + 1, string.Join(", ", seen));
+        }
+        while (!writes.IsCompleted);
+        await writes;
+    }
+
+    [Fact]
+    public void A_set_waits_for_that_of_another_shard_only_if_nobody_will_be_told_of_its_failure()
+    {
+        using RunningStore store = TwoGroups(out string atHome, out string elsewhere, "-valuemax", "4");
+        using TextLine quiet = new(_port), line = new(_port);
+
+        quiet.Send($"set {elsewhere} 0 0 5 noreply\r\nlarge\r\nset {atHome} 0 0 1\r\nx\r\n");
+        quiet.ExpectEnd();
+        line.Ask($"get {atHome}\r\n", "END\r\n");
+
+        store["b"].Stop();
+        using var waiting = new TextLine(_port);
+        waiting.Send($"set {elsewhere} 0 0 1\r\nx\r\nset {atHome} 0 0 1\r\nx\r\n");
+        Waiting.Until(() => line.Ask($"mg {atHome}\r\n") == "HD", "the set at the running group");
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Sets_keep_their_order_when_the_leader_is_killed_in_the_middle_of_a_pipeline(bool isSharded)
     {
         const int Keys = 20_000;
+        // A sharded store has an order only within each slot.
+        int slots = isSharded ? 50 : 1;
+        string KeyOf(int number) => $"k{{{number % slots}}}{number}";
         using var folder = new TemporaryDirectory();
         using ReplicaProcess a = new("a", Path.Combine(folder.Path, "a")), b = new("b", Path.Combine(folder.Path, "b"));
         using ReplicaProcess c = new("c", Path.Combine(folder.Path, "c"));
@@ -159,20 +245,25 @@ public sealed class MemcachedPipelineTests
         await client.UntilStatusAsync(
             b.Client, status => status.Members.Count(one => one.Member.Kind == Member.Types.Kind.Voter) == 3,
             "all three vote");
+        using var program = new ProgramRun { Connect = ClusterAccess.Connect };
+        Assert.True(!isSharded || program.Run("shards", "init", "a", "-servers", a.Client, "-timeout", "30") == 0);
 
-        List<string> answers = await SetAllAsync(Keys, afterFirstAnswer: a.Kill);
+        List<string> answers =
+            await SetAllAsync([.. Enumerable.Range(0, Keys).Select(KeyOf)], afterFirstAnswer: a.Kill);
 
-        Dictionary<string, ulong> versions = await new KvClient(client).ScanAsync("k"u8.ToArray())
-            .ToDictionaryAsync(entry => Encoding.ASCII.GetString(entry.Key.Span), entry => entry.Version);
-        ulong last = 0;
+        // A set that was applied twice would repeat a key of the dictionary.
+        Dictionary<string, ulong> versions = await new KeyValueStore(client.Routed)
+            .HistoryAsync("k", new HistoryOptions { IsPrefix = true })
+            .ToDictionaryAsync(change => change.Key, change => change.Index);
+        ulong[] last = new ulong[slots];
         foreach ((int number, string answer) in answers.Index())
         {
-            bool isStored = versions.TryGetValue($"k{number:d5}", out ulong version);
+            bool isStored = versions.TryGetValue(KeyOf(number), out ulong version);
             if (answer == "SERVER_ERROR outcome unknown")
                 continue;
             Assert.Equal(answer == "STORED", isStored);
-            Assert.True(!isStored || version >= last, $"key {number} was written before an earlier one");
-            last = Math.Max(last, version);
+            Assert.True(!isStored || version >= last[number % slots], $"key {number} was written too early");
+            last[number % slots] = Math.Max(last[number % slots], version);
         }
         Assert.Contains("STORED", answers);
     }
@@ -186,8 +277,20 @@ public sealed class MemcachedPipelineTests
         return server;
     }
 
+    private RunningStore TwoGroups(out string atHome, out string elsewhere, params string[] flags)
+    {
+        (atHome, elsewhere) = ("here", "there");
+        var store = new RunningStore(["-memcached", $":{_port}", .. flags]);
+        store.Init();
+        store.Join("b", flags);
+        store.Run("shards", "move", $"{ShardSlots.Of("here"u8)}", "a");
+        store.Run("shards", "move", $"{ShardSlots.Of("there"u8)}", "b");
+        store.Wait();
+        return store;
+    }
+
     // On a busy machine an election may take longer than the port waits. It then ends the connection early.
-    private async Task<List<string>> SetAllAsync(int keys, Action afterFirstAnswer)
+    private async Task<List<string>> SetAllAsync(string[] keys, Action afterFirstAnswer)
     {
         using var connection = new TcpClient("127.0.0.1", _port);
         using var lines = new StreamReader(connection.GetStream());
@@ -195,9 +298,9 @@ public sealed class MemcachedPipelineTests
         var interrupted = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         async Task SendAsync()
         {
-            foreach (int[] part in Enumerable.Range(0, keys).Chunk(keys / 2))
+            foreach (string[] part in keys.Chunk(keys.Length / 2))
             {
-                string sets = string.Concat(part.Select(number => $"set k{number:d5} 0 0 1\r\nx\r\n"));
+                string sets = string.Concat(part.Select(key => $"set {key} 0 0 1\r\nx\r\n"));
                 await lines.BaseStream.WriteAsync(Encoding.ASCII.GetBytes(sets), patience.Token);
                 // The first half may be done before the leader dies.
                 await interrupted.Task;
@@ -207,7 +310,7 @@ public sealed class MemcachedPipelineTests
         List<string> answers = [];
         try
         {
-            while (answers.Count < keys && await lines.ReadLineAsync(patience.Token) is { } answer)
+            while (answers.Count < keys.Length && await lines.ReadLineAsync(patience.Token) is { } answer)
             {
                 answers.Add(answer);
                 if (answers.Count > 1)
