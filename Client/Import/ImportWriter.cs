@@ -52,8 +52,8 @@ internal sealed class ImportWriter
         ChorusException error = Answer.Explain(result);
         throw new ChorusException(
             error.ExitCode, error.Code,
-            $"{PlaceOf(first.Line, first.Key.Span)}: {error.Message.TrimEnd('.')}; {Plural.Of(Done, "key")} set and "
-                + $"{_failures} failed, up to line {_lastLine}",
+            $"{PlaceOf(first.Line, first.Key.Span)}: {error.Message.TrimEnd('.')}; {Plural.Of(Done, "entry")} set "
+                + $"and {_failures} failed, up to line {_lastLine}",
             error.Cure);
     }
 

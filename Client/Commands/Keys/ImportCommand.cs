@@ -46,14 +46,14 @@ internal sealed class ImportCommand(CommandContext context)
             note => terminal.Error.WriteLine($"note: {KeyText.Printable(note)}"));
         await using ClusterAccess? cluster = parsed.GetValue(_dryRun) ? null : context.Open(parsed, stop);
         ImportWriter? writer = cluster is null ? null : new ImportWriter(cluster);
-        (long keys, long large) = (0, 0);
+        (long entries, long large) = (0, 0);
         DumpException? wrong = null;
         try
         {
             foreach ((long line, KeyEdit edit) in reader.Read())
             {
                 stop.ThrowIfCancellationRequested();
-                keys++;
+                entries++;
                 if (writer is not null)
                     await writer.AddAsync(line, edit).ConfigureAwait(false);
                 else if (ExcessOf(edit) is { } excess && ++large <= WarningsMax)
@@ -70,12 +70,14 @@ internal sealed class ImportCommand(CommandContext context)
         if (wrong is not null)
         {
             throw ChorusException.Failed(
-                "wrong_line", $"{wrong.Message}; {Plural.Of(writer?.Done ?? 0, "key")} set", wrong.Cure, wrong);
+                "wrong_line", $"{wrong.Message}; {Plural.Of(writer?.Done ?? 0, "entry")} set", wrong.Cure, wrong);
         }
         context.AnswerFor(parsed).Tell(
-            $"{Plural.Of(keys, "key")} {(writer is null ? "read, none set" : "set")}"
+            $"{Plural.Of(entries, "entry")} {(writer is null ? "read, none set" : "set")}"
                 + (large > 0 ? $"; {large} too large for a server with the default limits" : ""),
-            () => large > 0 ? new() { ["keys"] = keys, ["too_large"] = large } : new JsonObject { ["keys"] = keys });
+            () => large > 0
+                ? new JsonObject { ["keys"] = entries, ["too_large"] = large }
+                : new JsonObject { ["keys"] = entries });
         return ExitCodes.Ok;
     }
 

@@ -47,7 +47,8 @@ public sealed class ImportTests : IDisposable
 
         Assert.Equal(1, _program.RunWithInput(Dump, "import"));
 
-        Assert.Contains("etcd has more keys than this dump holds; 1 key set", _program.Error, StringComparison.Ordinal);
+        Assert.Contains(
+            "etcd has more keys than this dump holds; 1 entry set", _program.Error, StringComparison.Ordinal);
     }
 
     [Theory]
@@ -68,7 +69,7 @@ public sealed class ImportTests : IDisposable
         File.WriteAllText(Path.Combine(_program.Folder, "keys"), First + line, Encoding.Latin1);
         Assert.Equal(1, _program.Run("import", "-file", "keys"));
         Assert.Contains($"line 2: {cause}", _program.Error, StringComparison.Ordinal);
-        Assert.Contains("1 key set", _program.Error, StringComparison.Ordinal);
+        Assert.Contains("1 entry set", _program.Error, StringComparison.Ordinal);
         Assert.Equal(["first"], _program.Cluster.Values.Keys);
     }
 
@@ -81,7 +82,7 @@ public sealed class ImportTests : IDisposable
         };
         string dump = First + First.Replace("first", "b") + First.Replace("first", "c");
         Assert.Equal(1, program.RunWithInput(dump, "import"));
-        Assert.Contains("line 2, key 'b': refused with TooLarge; 1 key ", program.Error, StringComparison.Ordinal);
+        Assert.Contains("line 2, key 'b': refused with TooLarge; 1 entry ", program.Error, StringComparison.Ordinal);
     }
 
     [Fact]

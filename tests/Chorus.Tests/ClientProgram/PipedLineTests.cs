@@ -56,7 +56,7 @@ public sealed class PipedLineTests(PipedLineTests.Server server) : IClassFixture
 
         Assert.Equal(0, Run(program, dump, "import"));
 
-        Assert.Equal("20 keys set\n", program.Out);
+        Assert.Equal("20 entries set\n", program.Out);
         Assert.Equal("repeat/0 9\nrepeat/1 19\n", Store.Run("get", "-prefix", "repeat/"));
     }
 
@@ -76,7 +76,7 @@ public sealed class PipedLineTests(PipedLineTests.Server server) : IClassFixture
 
         Assert.Equal(0, Run(program, dump, "import"));
 
-        Assert.Equal(("201 keys set\n", 3), (program.Out, writes));
+        Assert.Equal(("201 entries set\n", 3), (program.Out, writes));
         Assert.Equal("199\n", Store.Run("get", "often/0"));
     }
 
@@ -106,7 +106,7 @@ public sealed class PipedLineTests(PipedLineTests.Server server) : IClassFixture
         Assert.Equal(1, program.RunWithInput(LinesOf(5, i => $$"""{"key":"a","value":"{{i}}"}"""), "import"));
 
         Assert.Equal(1, program.Cluster.Operations);
-        Assert.Contains("0 keys set and 1 failed, up to line 1", program.Error, StringComparison.Ordinal);
+        Assert.Contains("0 entries set and 1 failed, up to line 1", program.Error, StringComparison.Ordinal);
     }
 
     [Fact]

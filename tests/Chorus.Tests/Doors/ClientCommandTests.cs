@@ -24,7 +24,7 @@ public sealed class ClientCommandTests(DoorServers servers) : IDisposable
         foreach (string key in (string[])["cli/a", "cli/b", "cli/c"])
             Run("", "del", key);
         Assert.Equal("", Run("", "ls", "cli/"));
-        Assert.Equal("3 keys set\n", Run(exported, "import"));
+        Assert.Equal("3 entries set\n", Run(exported, "import"));
         Assert.Equal("from input\n", Run("", "get", "cli/a"));
         Assert.Contains("\"expires\"", Run("", "ls", "cli/c", "-o", "json"), StringComparison.Ordinal);
         Assert.Equal(1, _program.RunWithInput("{}\n", "import", "-servers", servers.ClientAddress));
