@@ -83,6 +83,7 @@ public sealed class TransactionRouteTests(DoorServers servers)
     [InlineData(""" "when": [] """, "only these fields")]
     [InlineData(""" "ttl": {"other": 5} """, "keys of set")]
     [InlineData(""" "ttl": {"NAME": null} """, "duration")]
+    [InlineData(""" "ttl": {"NAME": "soon"} """, "is not a duration above 0")]
     [InlineData(""" "publish": [{"topic": "NAME", "json": 1, "value": "1"}] """, "either")]
     [InlineData(""" "publish": [{"topic": "NAME", "cron": "0 0 30 2 *", "timer": "t"}] """, "never occurs")]
     public async Task A_mistake_is_named_and_changes_nothing(string field, string cause)

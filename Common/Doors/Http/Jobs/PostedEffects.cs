@@ -78,8 +78,12 @@ internal static class PostedEffects
         foreach (JsonProperty pair in lifetimes.EnumerateObject())
         {
             int index = puts.FindLastIndex(put => pair.NameEquals(put.Key.Span));
-            if (index < 0 || KeyRequest.ParseLifetime(pair.Value.ToString()) is not { } lifetime)
+            if (index < 0)
                 throw JsonFields.Invalid(Rule);
+            TimeSpan lifetime = KeyRequest.ParseLifetime(pair.Value.ToString()) ?? throw new ProblemException(
+                Problem.BadRequest(
+                    $"the ttl of key '{pair.Name}' is not a duration above 0 and below 316 years",
+                    "Write it like \"500ms\", \"90s\" or \"1h30m\", or leave it out to keep the key"));
             puts[index] = puts[index] with { Lifetime = lifetime };
         }
     }
