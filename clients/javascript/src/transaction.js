@@ -44,12 +44,20 @@ export class Transaction {
    * @param {Transaction} transaction
    */
   static bodyOf(transaction) {
-    const writes = [...transaction.#writes];
+    // Without a prototype, "__proto__" is a key like any other, and V8 makes no hidden class for each key.
+    /** @type {Record<string, string>[]} */
+    const [set, ttl] = [Object.create(null), Object.create(null)];
+    const deleted = [];
+    for (const [key, write] of transaction.#writes) {
+      if (write === null) deleted.push(key);
+      else set[key] = write.value;
+      if (write?.ttl !== undefined) ttl[key] = write.ttl;
+    }
     return {
       if: transaction.#conditions,
-      set: Object.fromEntries(writes.flatMap(([key, write]) => (write ? [[key, write.value]] : []))),
-      ttl: Object.fromEntries(writes.flatMap(([key, write]) => (write?.ttl === undefined ? [] : [[key, write.ttl]]))),
-      delete: writes.filter(([, write]) => write === null).map(([key]) => key),
+      set,
+      ttl,
+      delete: deleted,
       cancel: transaction.#cancels,
       publish: transaction.#messages,
     };
