@@ -27,6 +27,8 @@ def copy_out(survey: Survey, count: int, files: str) -> None:
     survey.run("Recovery", count, f"Recovery {source_of(survey)}", PLAIN_COPY)
     survey.run("Recovery -out", count, f"Recovery {source_of(survey)} -out recovered -id new", PLAIN_COPY)
     survey.run("backup", count, "Client backup -out backup", PLAIN_COPY)
+    # The second run also adds a snapshot if the log has 64 MiB, so its work would differ between the two sizes.
+    survey.shell("Client backup -out backup")
     survey.run("backup, nothing new", count, "Client backup -out backup", "backup")
     survey.run("restore", count, "Client restore backup -data restored -id new", PLAIN_COPY)
 
