@@ -223,6 +223,10 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
         return _loop.Submit(kind, body, target, call.Cancellation, reads, call, TopicTraffic.Of(body.Span));
     }
 
+    /// <summary>Sends a read to the leader, whatever <see cref="ChorusClientOptions.ReadFrom"/> says.</summary>
+    internal ValueTask<ClientResult> ReadAtLeaderAsync(ReadOnlyMemory<byte> query, ShardCall call) =>
+        _loop.Submit(OperationKind.Read, query, target: null, call.Cancellation, call.Reads ?? _reads, call);
+
     /// <summary>Sends a fetch to one server, and gives up after a silence of the given length.</summary>
     internal ValueTask<ClientResult> FetchAtAsync(
         string address, ReadOnlyMemory<byte> query, long timeoutMs, CancellationToken cancellation) => _loop.Submit(

@@ -48,9 +48,8 @@ internal sealed class GroupClients(ChorusClient first, TimeProvider time) : ISha
             return NoClient(group!);
         try
         {
-            // Any read makes the client find the leader.
-            ClientResult found =
-                await client.SendAsync(OperationKind.Read, ShardCommand.Report(), call).ConfigureAwait(false);
+            // This makes the client find the leader, also if its other reads go to one replica.
+            ClientResult found = await client.ReadAtLeaderAsync(ShardCommand.Report(), call).ConfigureAwait(false);
             if (!found.IsAnswer && found.Code != Code.BadRequest)
                 return found;
             return client.Leader is { } leader

@@ -207,6 +207,28 @@ public sealed class PastTests : IDisposable
         Assert.Equal(ExitCodes.Usage, Run(replica, "get", "acct/ann", "-at", "2999-01-01T00:00:00Z"));
     }
 
+    // The ports of a replica have such a client. Its reads never tell it who leads.
+    [Fact]
+    public async Task A_client_that_reads_at_a_follower_is_told_the_past_after_a_fail_over()
+    {
+        using var first = new RunningReplica("a", Folder("a"));
+        using var second = new RunningReplica("b", Folder("b"), join: first);
+        using var third = new RunningReplica("c", Folder("c"), join: first);
+        await third.UntilVotersAsync(3);
+        await using var store = new KeyValueStore(new ChorusClientOptions
+        {
+            Servers = [third.ClientAddress],
+            ReadFrom = third.ClientAddress,
+            Timeout = Waiting.Patience,
+        });
+        await store.SetAsync("k", "1");
+
+        first.Dispose();
+        await third.UntilAsync(status => status.Leader is "b" or "c", "another replica leads");
+
+        Assert.Single(await store.HistoryAsync("k").ToListAsync());
+    }
+
     private static Task<PastException> FailureOfHistoryAsync(KeyValueStore store) =>
         Assert.ThrowsAsync<PastException>(() => store.HistoryAsync("early").ToListAsync().AsTask());
 
