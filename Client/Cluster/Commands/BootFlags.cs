@@ -34,7 +34,7 @@ internal sealed class BootFlags
     private readonly FlagOption<string?> _image = Flag.Text(
         "image", "IMAGE", "container image on Kubernetes (default: that of the manifests)");
     private readonly FlagOption<string?> _components = Flag.Text(
-        "components", "LIST", "further components of the manifests: one-machine, logfolder, tls");
+        "components", "LIST", "further components of the manifests: one-machine, logfolder, history, tls");
     private readonly FlagOption<string?> _manifests = Flag.Text(
         "manifests", "FOLDER", "your copy of deploy/kubernetes (default: the manifests inside this program)");
     private readonly FlagOption<string?> _from = Flag.Text(

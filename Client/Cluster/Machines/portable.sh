@@ -8,5 +8,5 @@ if [ -z "${DOTNET_ROOT:-}" ] && command -v dotnet >/dev/null 2>&1; then
 fi
 [ ! -x "$program" ] || exec "$program" "$@"
 command -v dotnet >/dev/null 2>&1 && exec dotnet "$program.dll" "$@"
-echo "dotnet is not installed on this machine: install the ASP.NET Core runtime 10, or use native programs" >&2
+echo "dotnet is not installed on this machine: install the ASP.NET Core runtime 11, or use native programs" >&2
 exit 1
