@@ -18,7 +18,7 @@ kind_of() {
   case $1 in
     simulation* | mutants | "tests: Chorus.SimulationTests"*) echo simulation ;;
     "system test"* | *" soak" | "door trial") echo system ;;
-    "partition trial" | "chaos test" | "the alerts" | *" under Wine") echo programs ;;
+    "chaos test" | "the alerts" | *" under Wine") echo programs ;;
     "tests: Chorus.CoreTests" | "tests: Chorus.LibraryTests" | "tests: Chorus.Tests over "*) echo unit ;;
     tests:*) echo all ;;
     *) echo script ;;

@@ -29,7 +29,7 @@ internal sealed class Scenario(Run run, World world)
         {
             await run.Spawn(
                 "the scenario",
-                run.Soak is { } soak ? new SoakScenario(run, world.Programs, soak).PlayAsync
+                run.Soak is { } soak ? () => SoakScenario.PlayAsync(run, world.Programs, soak)
                 : run.HasStreamiz ? new StreamizScenario(run, world).PlayAsync
                 : run.HasTransactions ? new TransactionScenario(run, world).PlayAsync
                 : run.HasLargeBatches ? () => LargeBatchScenario.PlayAsync(run, world.Programs, world.Kv)

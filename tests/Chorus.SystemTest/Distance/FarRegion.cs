@@ -29,14 +29,8 @@ internal sealed class FarRegion(Run run, Process holder)
 
     private string Namespace => $"/proc/{holder.Id}/ns/net";
 
-    public static async Task<FarRegion> CreateAsync(Run run, Programs programs)
-    {
-        Process holder = programs.Start("unshare", ["-n", "sh", "-c", "ip link set lo up && echo && exec sleep 1d"]);
-        Run.Expect(
-            await holder.StandardOutput.ReadLineAsync() is not null, "this test needs network namespaces and iproute2",
-            Run.Failed);
-        return new FarRegion(run, holder);
-    }
+    public static async Task<FarRegion> CreateAsync(Run run, Programs programs) =>
+        new(run, await programs.HoldNamespaceAsync());
 
     /// <summary>Lets the servers there reach an address here, over the slow link.</summary>
     public void Import(string address) => Forward(address, FarSocket(), NearSocket, CarrySlowlyAsync);

@@ -6,12 +6,12 @@ namespace Chorus.SystemTest;
 /// <summary>One Logger on several clusters. Except in a soak, it is attached after they have cut their logs.</summary>
 internal sealed class LateLogger(Run run, Programs programs, Cluster[] clusters, int? number = null)
 {
-    private readonly string[] _raft = [.. clusters.Select(_ => programs.NewAddress())];
-    private readonly string[] _transfer = [.. clusters.Select(_ => programs.NewAddress())];
-    private readonly string[] _feed = [.. clusters.Select(_ => programs.NewAddress())];
-    private readonly string[] _http = [.. clusters.Select(_ => programs.NewAddress())];
+    private readonly string[] _raft = [.. clusters.Select(_ => programs.NewAddress(NameOf(number)))];
+    private readonly string[] _transfer = [.. clusters.Select(_ => programs.NewAddress(NameOf(number)))];
+    private readonly string[] _feed = [.. clusters.Select(_ => programs.NewAddress(NameOf(number)))];
+    private readonly string[] _http = [.. clusters.Select(_ => programs.NewAddress(NameOf(number)))];
 
-    public Server Server { get; } = new(run, programs, $"logger{number}", "Logger", Node.HeapBytes);
+    public Server Server { get; } = new(run, programs, NameOf(number), "Logger", Node.HeapBytes);
 
     /// <summary>The HTTP address for the first cluster.</summary>
     public string Http => _http[0];
@@ -19,6 +19,12 @@ internal sealed class LateLogger(Run run, Programs programs, Cluster[] clusters,
     public string Folder => Path.Combine(run.Folder, Server.Name);
 
     private string Keyrings => string.Join(',', clusters.Select(cluster => cluster.KeyFolder));
+
+    /// <summary>The name of its server.</summary>
+    public static string NameOf(int? number) => $"logger{number}";
+
+    /// <summary>Its id as a member.</summary>
+    public string NameIn(Cluster cluster) => $"{cluster.Name}log{number}";
 
     public string FolderOf(Cluster cluster) => Path.Combine(Folder, NameIn(cluster));
 
@@ -83,6 +89,4 @@ internal sealed class LateLogger(Run run, Programs programs, Cluster[] clusters,
             run.Count("callers of the other cluster refused");
         }
     }
-
-    private string NameIn(Cluster cluster) => $"{cluster.Name}log{number}";
 }

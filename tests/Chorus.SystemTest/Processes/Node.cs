@@ -13,13 +13,13 @@ internal sealed class Node
         Server = new Server(run, programs, name, program, run.Soak is null ? HeapBytes : 0);
         Disk = Path.Combine(run.Folder, name);
         (Port, Join, Transfer, Feed, Http, Memcached) = (
-            programs.NewAddress(), programs.NewAddress(), programs.NewAddress(), programs.NewAddress(),
-            programs.NewAddress(), programs.NewAddress());
-        Cs733 = run.Soak is null ? "" : programs.NewAddress();
-        Kafka = run.HasKafka || run.HasBucket ? programs.NewAddress() : "";
+            programs.NewAddress(name), programs.NewAddress(name), programs.NewAddress(name), programs.NewAddress(name),
+            programs.NewAddress(name), programs.NewAddress(name));
+        Cs733 = run.Soak is null ? "" : programs.NewAddress(name);
+        Kafka = run.HasKafka || run.HasBucket ? programs.NewAddress(name) : "";
         Identity =
         [
-            "-id", name, "-data", Data, "-port", Port, "-raft", programs.NewAddress(), "-hrecov", Transfer,
+            "-id", name, "-data", Data, "-port", Port, "-raft", programs.NewAddress(name), "-hrecov", Transfer,
             "-feed", Feed,
         ];
         string[] tuning = run.Soak?.ServerFlags ??

@@ -25,6 +25,9 @@ internal sealed class Programs(Run run) : IDisposable
     /// <summary>Instead of that, a file with the offset, by which the clocks of running processes can step.</summary>
     public string? ClockFile { get; set; }
 
+    /// <summary>The hosts of the servers that are created from now on; null: all use the loopback interface.</summary>
+    public Network? Network { get; set; }
+
     public string KeyFolder => Path.Combine(run.Folder, "keys");
 
     /// <summary>Null where libzmq is missing: scripts/system-test then creates no keyring.</summary>
@@ -42,6 +45,10 @@ internal sealed class Programs(Run run) : IDisposable
     public string OldPathOf(string program) => PathOf(Path.Combine(run.OldPrograms ?? "", program));
 
     public string NewAddress() => NewAddresses(1);
+
+    /// <summary>An address on the host of a server.</summary>
+    public string NewAddress(string server) =>
+        Network?.AddressOf(server) is { } host ? $"{host}:{_ports.Take(1)}" : NewAddress();
 
     /// <summary>The first of some consecutive ports.</summary>
     public string NewAddresses(int count) => $"127.0.0.1:{_ports.Take(count)}";
@@ -88,6 +95,16 @@ internal sealed class Programs(Run run) : IDisposable
             _started.Add(process);
             return process;
         }
+    }
+
+    /// <summary>Starts a process that keeps a new network namespace until the run ends.</summary>
+    public async Task<Process> HoldNamespaceAsync()
+    {
+        Process holder = Start("unshare", ["-n", "sh", "-c", "ip link set lo up && echo && exec sleep 1d"]);
+        Run.Expect(
+            await holder.StandardOutput.ReadLineAsync() is not null, "this test needs network namespaces and iproute2",
+            Run.Failed);
+        return holder;
     }
 
     public async Task<Output> TryAsync(string program, params string[] arguments)

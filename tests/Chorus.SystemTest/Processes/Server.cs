@@ -40,7 +40,9 @@ internal sealed class Server(Run run, Programs programs, string name, string pro
         _mayExit = mayExit;
         var file = new FileStream(OutputFile, FileMode.Append, FileAccess.Write, FileShare.ReadWrite, bufferSize: 0);
         _outputStart = file.Position;
-        Process process = _process = programs.Start(programs.PathOf(program), arguments, heapBytes);
+        Process process = _process = programs.Network is { } network && network.AddressOf(name) is not null
+            ? programs.Start("env", [.. network.Enter(name), programs.PathOf(program), .. arguments], heapBytes)
+            : programs.Start(programs.PathOf(program), arguments, heapBytes);
         Text = process.StandardOutput.ReadToEndAsync();
         _ended = run.Spawn(name, async () =>
         {

@@ -15,7 +15,7 @@ internal sealed class ClientLoad(
         run, programs, cluster, $"{cluster.Name}-load",
         [
             "load", "-clients", soak["clients"], "-size", soak["size"], "-rate", soak["rate"], "-key", soak["keys"],
-            "-acked", $"{cluster.Name}-acked", "-out", $"{cluster.Name}-report",
+            "-reads", soak["reads"], "-acked", $"{cluster.Name}-acked", "-out", $"{cluster.Name}-report",
         ],
         ["verify", $"{cluster.Name}-acked", "-servers", cluster.Servers, "-timeout", "30"]);
 

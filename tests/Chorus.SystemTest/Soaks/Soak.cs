@@ -9,6 +9,11 @@ internal sealed class Soak(string[] settings)
 
     public bool ChangesMembers => Name == "membership";
 
+    public bool HasPartitions => Name == "partition";
+
+    /// <summary>Whether a client may see an error. After a kill it cannot always know what became of a write.</summary>
+    public bool AllowsErrors => !ChangesMembers && !HasPartitions;
+
     /// <summary>Whether a stream of large messages runs beside the load on keys.</summary>
     public bool HasStream => Name == "kill" && this["program"] == "Kvstore";
 

@@ -19,12 +19,22 @@ internal sealed class SoakScenario(Run run, Programs programs, Soak soak)
 
     private Cluster First => _clusters[0];
 
-    public async Task PlayAsync()
+    public static async Task PlayAsync(Run run, Programs programs, Soak soak)
+    {
+        // The servers get their addresses when the scenario is created.
+        if (soak.HasPartitions)
+        {
+            programs.Network = await Network.CreateAsync(
+                programs, ["c0n0", "c0n1", "c0n2", LateLogger.NameOf(0), .. PartitionFaults.Subscribers]);
+        }
+        await new SoakScenario(run, programs, soak).PlayAsync();
+    }
+
+    private async Task PlayAsync()
     {
         run.Say($"the {soak.Name} soak with seed {run.Seed}");
         LateLogger[] loggers =
             [.. Enumerable.Range(0, soak.Number("loggers")).Select(i => new LateLogger(run, programs, _clusters, i))];
-        var faults = new SoakFaults(run, soak, _clusters, loggers);
         await run.AllAsync(_clusters.Select(cluster => cluster.StartAsync()));
         Array.ForEach(loggers, logger => logger.Start());
         await run.AllAsync(loggers.Select(logger => logger.CaughtUpAsync()));
@@ -43,11 +53,13 @@ internal sealed class SoakScenario(Run run, Programs programs, Soak soak)
                 callers.Repeat("the stream", pauseMs: 50, () => stream.PublishAsync());
             if (soak.Name == "doors")
                 await new DoorCounting(run, First, _counters).StartAsync(callers);
-            await faults.PlayAsync();
+            await (soak.HasPartitions
+                ? new PartitionFaults(run, programs, soak, First, loggers[0]).PlayAsync()
+                : new SoakFaults(run, soak, _clusters, loggers).PlayAsync());
             if (soak.Name == "doors")
                 await run.UntilAsync("each door has counted", () => DoorCounting.Counts.All(run.Counts.ContainsKey));
         }
-        await run.AllAsync(loads.Select(load => load.EndAsync(allowsErrors: !soak.ChangesMembers)));
+        await run.AllAsync(loads.Select(load => load.EndAsync(soak.AllowsErrors)));
         if (soak.ChangesMembers)
         {
             // A client that dies leaves sessions with unacknowledged answers, which must be the same everywhere.

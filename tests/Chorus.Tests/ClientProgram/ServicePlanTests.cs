@@ -3,7 +3,7 @@ using Chorus.Common.Hosting;
 
 namespace Chorus.Tests.ClientProgram;
 
-/// <summary>What the launch tool decides for systemd. <c>tests/Machines/test-machines launch</c> runs the servers.</summary>
+/// <summary>What the launch tool decides for systemd. The walks in tests/Machines run the servers.</summary>
 public sealed class ServicePlanTests
 {
     private static readonly ServerProcess Logger = new(IsLogger: true, 0);
