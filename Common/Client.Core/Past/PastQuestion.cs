@@ -11,11 +11,13 @@ internal sealed record PastEnd(PastSources Log, ulong Index, long TimeMicros);
 /// <summary>One question about the past: the logs that it concerns, and where it ends in each.</summary>
 /// <param name="servers">The store.</param>
 /// <param name="layout">Its present map; null if it is not sharded. A null group then stands for its one log.</param>
+/// <param name="onlyLog">See <see cref="PastStore.OnlyLog"/>.</param>
 /// <param name="keys">What it is about.</param>
 /// <param name="until">Where it ends; null for now.</param>
 /// <param name="cancellation">Ends all waits.</param>
 internal sealed class PastQuestion(
-    IPastServers servers, ShardLayout? layout, PastKeys keys, Moment? until, CancellationToken cancellation)
+    IPastServers servers, ShardLayout? layout, PastSources? onlyLog, PastKeys keys, Moment? until,
+    CancellationToken cancellation)
 {
     private readonly Dictionary<uint, PastEnd> _ends = [];
 
@@ -68,7 +70,8 @@ internal sealed class PastQuestion(
     {
         if (_ends.TryGetValue(group?.Number ?? 0, out PastEnd? known))
             return known;
-        PastSources log = await servers.OpenAsync(group, keys.Bytes, until, cancellation).ConfigureAwait(false);
+        PastSources log =
+            onlyLog ?? await servers.OpenAsync(group, keys.Bytes, until, cancellation).ConfigureAwait(false);
         if (until?.Index > log.End)
         {
             throw new PastException(

@@ -79,13 +79,14 @@ internal sealed class PastReader(IPastServers servers)
     {
         if (!PastChanges.TryParseCursor(cursor, out bool isNewestFirst, out var left))
             throw new PastException(PastError.InvalidMoment, "the cursor is malformed", "Send it unchanged");
-        ShardLayout? layout = await servers.FindLayoutAsync(cancellation).ConfigureAwait(false);
+        (ShardLayout? layout, PastSources? only) = await servers.FindStoreAsync(cancellation).ConfigureAwait(false);
         List<PastRange> ranges = [];
         foreach ((Guid cluster, (ulong after, ulong last)) in left.Where(one => one.Value.After < one.Value.Last))
         {
             ShardGroup? group = layout?.Map.Groups.FirstOrDefault(one => new Guid(one.ClusterId.Span) == cluster);
-            PastSources log = await servers.OpenAsync(group, keys.Bytes, Moment.FromIndex(last), cancellation)
-                .ConfigureAwait(false);
+            PastSources log = only
+                ?? await servers.OpenAsync(group, keys.Bytes, Moment.FromIndex(last), cancellation)
+                    .ConfigureAwait(false);
             if (log.ClusterId != cluster)
             {
                 throw new PastException(
@@ -159,8 +160,8 @@ internal sealed class PastReader(IPastServers servers)
     private async Task<PastQuestion> BeginAsync(PastKeys keys, Moment? until, CancellationToken cancellation)
     {
         await AwaitAsync(until, cancellation).ConfigureAwait(false);
-        ShardLayout? layout = await servers.FindLayoutAsync(cancellation).ConfigureAwait(false);
-        var question = new PastQuestion(servers, layout, keys, until, cancellation);
+        (ShardLayout? layout, PastSources? only) = await servers.FindStoreAsync(cancellation).ConfigureAwait(false);
+        var question = new PastQuestion(servers, layout, only, keys, until, cancellation);
         question.Check(until);
         return question;
     }

@@ -25,22 +25,35 @@ internal sealed class PastServers(ICommandClient client) : IPastServers
 
     public TimeProvider Time => _context.Time;
 
-    public async ValueTask<ShardLayout?> FindLayoutAsync(CancellationToken cancellation)
+    public async ValueTask<PastStore> FindStoreAsync(CancellationToken cancellation)
     {
-        ShardState? state = await ReadStateAsync(null, cancellation).ConfigureAwait(false);
-        if (state is null || ShardLayout.Parse(state.Map) is not { } copy)
-            return null;
+        ClientResult report = await ReportAsync(null, cancellation).ConfigureAwait(false);
+        if (IsOfDiskStorage(report))
+            return default;
+        if (StateOf(report) is not { } state || ShardLayout.Parse(state.Map) is not { } copy)
+            return new PastStore(null, await OpenAtAsync(null, report.Index, cancellation).ConfigureAwait(false));
         if (state.ClusterId == copy.Home.ClusterId)
-            return copy;
+            return new PastStore(copy);
         // Only the home's map is sure to have every move.
-        state = await ReadStateAsync(copy.Home, cancellation).ConfigureAwait(false);
-        return ShardLayout.Parse(state!.Map);
+        report = await ReportAsync(copy.Home, cancellation).ConfigureAwait(false);
+        return new PastStore(ShardLayout.Parse(StateOf(report)!.Map));
     }
 
     public async ValueTask<PastSources> OpenAsync(
         ShardGroup? group, byte[] key, Moment? until, CancellationToken cancellation)
     {
         ulong end = await FindEndAsync(group, key, cancellation).ConfigureAwait(false);
+        return await OpenAtAsync(group, end, cancellation).ConfigureAwait(false);
+    }
+
+    // DiskStorage knows no shards.
+    private static bool IsOfDiskStorage(in ClientResult report) => report.Code == Code.BadRequest && !report.IsDenied;
+
+    private static ShardState? StateOf(in ClientResult report) =>
+        ShardReport.Parser.ParseFrom(report.EnsureAnswered().Payload.Span).State;
+
+    private async ValueTask<PastSources> OpenAtAsync(ShardGroup? group, ulong end, CancellationToken cancellation)
+    {
         var replica = new PastSource("the replica", (query, stop) => ReadAsync(group, query, ReadMode.Stale, stop));
         ChorusClient? own = _routed?.Groups.ClientOf(group);
         Members members = own is null
@@ -81,22 +94,18 @@ internal sealed class PastServers(ICommandClient client) : IPastServers
         _routed?.Groups.ReadAsync(group, query, new ShardCall(reads, null, cancellation))
         ?? client.ReadAsync(query, cancellation);
 
-    private async ValueTask<ShardState?> ReadStateAsync(ShardGroup? group, CancellationToken cancellation)
+    private async ValueTask<ClientResult> ReportAsync(ShardGroup? group, CancellationToken cancellation)
     {
-        ClientResult result =
+        ClientResult report =
             await ReadAsync(group, ShardCommand.Report(), ReadMode.Index, cancellation).ConfigureAwait(false);
         cancellation.ThrowIfCancellationRequested();
-        // DiskStorage knows no shards.
-        return result.Code == Code.BadRequest && !result.IsDenied
-            ? null
-            : ShardReport.Parser.ParseFrom(result.EnsureAnswered().Payload.Span).State;
+        return report;
     }
 
     private async ValueTask<ulong> FindEndAsync(ShardGroup? group, byte[] key, CancellationToken cancellation)
     {
-        ClientResult result =
-            await ReadAsync(group, ShardCommand.Report(), ReadMode.Index, cancellation).ConfigureAwait(false);
-        if (result.Code == Code.BadRequest && !result.IsDenied)
+        ClientResult result = await ReportAsync(group, cancellation).ConfigureAwait(false);
+        if (IsOfDiskStorage(result))
         {
             // DiskStorage takes only numbers as keys.
             byte[] number = key.Length > 0 ? key : "0"u8.ToArray();

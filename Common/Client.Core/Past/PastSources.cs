@@ -9,8 +9,8 @@ internal interface IPastServers
 {
     TimeProvider Time { get; }
 
-    /// <summary>The present shard map; null if the store is not sharded.</summary>
-    ValueTask<ShardLayout?> FindLayoutAsync(CancellationToken cancellation);
+    /// <summary>Finds out which logs the store has at present.</summary>
+    ValueTask<PastStore> FindStoreAsync(CancellationToken cancellation);
 
     /// <summary>Finds the servers of one log, and its end.</summary>
     /// <param name="group">Null if the store is not sharded.</param>
@@ -19,6 +19,11 @@ internal interface IPastServers
     /// <param name="cancellation">Ends the wait.</param>
     ValueTask<PastSources> OpenAsync(ShardGroup? group, byte[] key, Moment? until, CancellationToken cancellation);
 }
+
+/// <summary>The logs of a store when a question begins.</summary>
+/// <param name="Layout">Its shard map; null if it is not sharded.</param>
+/// <param name="OnlyLog">The log of a store without shards, if the read for the map has also shown its end.</param>
+internal readonly record struct PastStore(ShardLayout? Layout, PastSources? OnlyLog = null);
 
 /// <summary>A server that has a log.</summary>
 /// <param name="Name">What a message calls it.</param>

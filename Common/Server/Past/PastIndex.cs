@@ -12,11 +12,14 @@ namespace Chorus.Common.Past;
 /// <param name="blockBytes">The size of a block, unless a single record is larger.</param>
 internal sealed class PastIndex(IStorage storage, int blockBytes)
 {
+    // Reading ahead needs no more, so only a large record makes the buffer larger.
+    private const int KeptBufferBytesMax = 2 << 20;
+
     private static readonly long BytesMax = MemoryBudget.Share(32, 256 << 20);
 
     private readonly Dictionary<SegmentPlace, Summary> _summaries = [];
     private readonly HashSet<uint> _hashes = [];
-    private RecordCursor _cursor = new();
+    private RecordCursor _cursor = NewCursor(blockBytes);
     private LogExtent _extent = null!;
     private SegmentFile? _file;
     private long _bytes;
@@ -36,8 +39,8 @@ internal sealed class PastIndex(IStorage storage, int blockBytes)
     public void End()
     {
         Close();
-        // The cursor's buffer has grown to the largest record.
-        _cursor = new RecordCursor();
+        if (_cursor.BufferBytes > KeptBufferBytesMax)
+            _cursor = NewCursor(blockBytes);
         while (_bytes > BytesMax)
         {
             (SegmentPlace place, Summary oldest) = _summaries.MinBy(pair => pair.Value.LastUse);
@@ -85,12 +88,17 @@ internal sealed class PastIndex(IStorage storage, int blockBytes)
     }
 
     /// <summary>The records of a block; valid until the next call of any method.</summary>
-    public ReadOnlySpan<byte> Read(in PastBlock block)
+    /// <param name="block">The block.</param>
+    /// <param name="last">The last index that is needed.</param>
+    public ReadOnlySpan<byte> Read(in PastBlock block, ulong last = ulong.MaxValue)
     {
         MoveTo(NumberOf(block.First), block.First);
         ReadBytes += block.SizeBytes;
-        return _cursor.Read(block.First, block.Last + 1, int.MaxValue, _extent.Limit.Index.Value);
+        return _cursor.Read(block.First, Math.Min(block.Last, last) + 1, int.MaxValue, _extent.Limit.Index.Value);
     }
+
+    // One read of the disk gets a whole block, with the marks of the batches between its records.
+    private static RecordCursor NewCursor(int blockBytes) => new(blockBytes + (blockBytes / 8));
 
     private static long SizeOf(in PastBlock block) => Unsafe.SizeOf<PastBlock>() + block.Keys.SizeBytes;
 

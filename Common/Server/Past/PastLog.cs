@@ -82,7 +82,8 @@ internal sealed class PastLog(IStorage storage, LogView view, Func<string> state
     private PastPage Locate(LogExtent extent, PastQuery query)
     {
         ulong found = query.LastIndex;
-        if (query.BeforeMicros != 0 && FirstAtTime(extent, query.BeforeMicros) is { } first)
+        RecordHeader? before = null;
+        if (query.BeforeMicros != 0 && FirstAtTime(extent, query.BeforeMicros, out before) is { } first)
         {
             // The record before a log may be of any earlier time, and in a restored cluster even of another cluster.
             if (first <= extent.First.Value && extent.First.Value > 1)
@@ -91,22 +92,23 @@ internal sealed class PastLog(IStorage storage, LogView view, Func<string> state
         }
         if (found > extent.Limit.Index.Value)
             return new PastPage { State = PageState.Behind };
-        return found + 1 < extent.First.Value
-            ? new PastPage { State = PageState.NotKept }
-            : new PastPage { Index = found, TimeMicros = TimeAt(extent, found) };
+        if (found + 1 < extent.First.Value)
+            return new PastPage { State = PageState.NotKept };
+        long timeMicros = before?.Index.Value == found ? before.Value.TimeMicros : TimeAt(extent, found);
+        return new PastPage { Index = found, TimeMicros = timeMicros };
     }
 
-    // Null if all records are earlier.
-    private ulong? FirstAtTime(LogExtent extent, long timeMicros)
+    // Null if all records are earlier. It also gives the record before, if that is in the same block.
+    private ulong? FirstAtTime(LogExtent extent, long timeMicros, out RecordHeader? before)
     {
+        before = null;
         if (extent.Limit.Index < extent.First)
             return extent.Limit.TimeMicros < timeMicros ? null : extent.First.Value;
         if (_index!.BlockAtTime(timeMicros) is not { } block)
             return null;
         var walk = new RecordReader(_index.Read(block), new LogIndex(block.First), verify: false);
         while (walk.Read() && walk.Header.TimeMicros < timeMicros)
-        {
-        }
+            before = walk.Header;
         return walk.Header.Index.Value;
     }
 
@@ -118,7 +120,7 @@ internal sealed class PastLog(IStorage storage, LogView view, Func<string> state
             return reader.HeaderAt(extent, new LogIndex(index))?.TimeMicros ?? throw new FileNotFoundException();
         }
         PastBlock block = _index!.BlockAt(index);
-        var walk = new RecordReader(_index.Read(block), new LogIndex(block.First), verify: false);
+        var walk = new RecordReader(_index.Read(block, index), new LogIndex(block.First), verify: false);
         while (walk.Read() && walk.Header.Index.Value < index)
         {
         }

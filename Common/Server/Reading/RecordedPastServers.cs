@@ -16,7 +16,7 @@ internal sealed class RecordedPastServers(LoggerView view) : IPastServers
 
     public TimeProvider Time => TimeProvider.System;
 
-    public ValueTask<ShardLayout?> FindLayoutAsync(CancellationToken cancellation)
+    public ValueTask<PastStore> FindStoreAsync(CancellationToken cancellation)
     {
         if (view.HasSeveralStores && view.Records.Count > 1)
         {

@@ -54,7 +54,7 @@ internal sealed class ModelServers(ShardLayout? layout, Func<ShardGroup?, (ulong
 {
     public TimeProvider Time { get; } = new EndOfTime();
 
-    public ValueTask<ShardLayout?> FindLayoutAsync(CancellationToken cancellation) => new(layout);
+    public ValueTask<PastStore> FindStoreAsync(CancellationToken cancellation) => new(new PastStore(layout));
 
     public ValueTask<PastSources> OpenAsync(
         ShardGroup? group, byte[] key, Moment? until, CancellationToken cancellation)

@@ -39,7 +39,7 @@ public sealed class ReleasedPastTests : IDisposable
     {
         public TimeProvider Time => TimeProvider.System;
 
-        public ValueTask<ShardLayout?> FindLayoutAsync(CancellationToken cancellation) => default;
+        public ValueTask<PastStore> FindStoreAsync(CancellationToken cancellation) => default;
 
         public ValueTask<PastSources> OpenAsync(
             ShardGroup? group, byte[] key, Moment? until, CancellationToken cancellation)

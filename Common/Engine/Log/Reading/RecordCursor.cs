@@ -7,10 +7,9 @@ namespace Chorus.Common.Log;
 /// A place in one segment from which a reader goes on: reads ahead in blocks, verifies each record once, and closes
 /// the gaps that the marks of batches leave, so that a run of records can be shown where it was read.
 /// </summary>
-internal sealed class RecordCursor
+/// <param name="firstFillBytes">Short reads come first, so that whoever wants one record waits for no block.</param>
+internal sealed class RecordCursor(int firstFillBytes = 64 << 10)
 {
-    // Short reads first: whoever wants one record is not made to wait for a block.
-    private const int FirstFillBytes = 64 << 10;
     private const int BlockBytes = 1 << 20;
 
     /// <summary>What is wrong where the records of a segment simply end.</summary>
@@ -19,7 +18,7 @@ internal sealed class RecordCursor
     /// <summary>What is wrong where the rest of a segment was never written.</summary>
     public const string NothingThere = "there is no data where the record should begin";
 
-    private byte[] _buffer = GC.AllocateUninitializedArray<byte>(FirstFillBytes);
+    private byte[] _buffer = GC.AllocateUninitializedArray<byte>(firstFillBytes);
     private int _outStart;
     private int _outEnd;
     private int _start;
@@ -48,6 +47,9 @@ internal sealed class RecordCursor
     /// <summary>Whether a later segment has begun, so that this one no longer changes and may be prefetched.</summary>
     public bool IsSealed { get; set; }
 
+    /// <summary>The size of its buffer, which grows to the largest record.</summary>
+    public int BufferBytes => _buffer.Length;
+
     /// <summary>When it was last used.</summary>
     public long LastUse { get; set; }
 
@@ -60,7 +62,7 @@ internal sealed class RecordCursor
         Previous = Next == segment.Header.First ? segment.Header.Previous : null;
         _sums.Forget();
         _start = _filled = 0;
-        _fillBytes = FirstFillBytes;
+        _fillBytes = firstFillBytes;
     }
 
     /// <summary>Forgets its place.</summary>
@@ -126,7 +128,7 @@ internal sealed class RecordCursor
     {
         _filled = _start;
         _sums.Forget();
-        _fillBytes = FirstFillBytes;
+        _fillBytes = firstFillBytes;
     }
 
     /// <summary>Brings a whole record into the buffer, checks it, and says how long it is.</summary>
