@@ -206,6 +206,31 @@ public sealed class MemcachedPipelineTests
     }
 
     [Fact]
+    public void A_get_behind_one_for_a_slow_shard_sees_what_was_written_while_that_one_waited()
+    {
+        using var folder = new TemporaryDirectory();
+        using var slow = new ReplicaProcess("slow", folder.Path);
+        slow.Start();
+        using var store = new RunningStore("-memcached", $":{_port}");
+        store.Init();
+        store.Run("wait", "-time", "120", "-servers", slow.Client);
+        store.Run("shards", "join", "b", slow.Client);
+        PinHereAndThere(store);
+        using TextLine writer = new(_port), reader = new(_port);
+        writer.Ask("set here 1 0 0\r\n\r\nset there 1 0 0\r\n\r\n", "STORED\r\nSTORED\r\n");
+
+        slow.Signal("STOP");
+        reader.Send("mg there f\r\nmg here f\r\n");
+        // These round trips give the port time to read at the running group.
+        for (int i = 0; i < 10; i++)
+            writer.Ask("mg here f\r\n", "HD f1\r\n");
+        writer.Ask("set here 2 0 0\r\n\r\n", "STORED\r\n");
+        slow.Signal("CONT");
+
+        reader.Expect("HD f1\r\nHD f2\r\n");
+    }
+
+    [Fact]
     public void A_set_waits_for_that_of_another_shard_only_if_nobody_will_be_told_of_its_failure()
     {
         using RunningStore store = TwoGroups(out string atHome, out string elsewhere, "-valuemax", "4");
@@ -270,6 +295,13 @@ public sealed class MemcachedPipelineTests
 
     private static ulong VersionOf(TextLine line, string key) => ulong.Parse(line.Ask($"mg {key} c\r\n")[4..]);
 
+    private static void PinHereAndThere(RunningStore store)
+    {
+        store.Run("shards", "move", $"{ShardSlots.Of("here"u8)}", "a");
+        store.Run("shards", "move", $"{ShardSlots.Of("there"u8)}", "b");
+        store.Wait();
+    }
+
     private async Task<RunningServer> StartAsync(params string[] flags)
     {
         var server = new RunningServer(["-memcached", $":{_port}", .. flags]);
@@ -283,9 +315,7 @@ public sealed class MemcachedPipelineTests
         var store = new RunningStore(["-memcached", $":{_port}", .. flags]);
         store.Init();
         store.Join("b", flags);
-        store.Run("shards", "move", $"{ShardSlots.Of("here"u8)}", "a");
-        store.Run("shards", "move", $"{ShardSlots.Of("there"u8)}", "b");
-        store.Wait();
+        PinHereAndThere(store);
         return store;
     }
 
