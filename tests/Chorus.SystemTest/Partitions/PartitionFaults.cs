@@ -17,6 +17,9 @@ internal sealed partial class PartitionFaults(Run run, Programs programs, Soak s
     private const int SlowLinkKilobitsPerSecond = 1000;
     private const int RecordOverheadBytes = 80;
 
+    // A Logger reports that it is cut off only after 5 s.
+    private const int CutMsMin = 8000;
+
     private readonly PartitionSteps _steps = new(run, programs, cluster, logger);
     private readonly Network _network = programs.Network!;
     private readonly int _cutMs = 1000 * soak.Number("period");
@@ -25,6 +28,7 @@ internal sealed partial class PartitionFaults(Run run, Programs programs, Soak s
 
     public async Task PlayAsync()
     {
+        Run.Expect(_cutMs >= CutMsMin, $"--period must be at least {CutMsMin / 1000}", Run.Failed);
         Server[] subscribers = [.. Subscribers.Select(Subscribe)];
         await _steps.PlayAsync("no fault", _ => run.PauseAsync(5000));
         await _steps.PlayAsync("the Logger is cut off", _ => CutOffLoggerAsync());

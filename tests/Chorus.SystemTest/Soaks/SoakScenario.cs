@@ -76,6 +76,7 @@ internal sealed class SoakScenario(Run run, Programs programs, Soak soak)
             await VerifyStreamAsync(stream);
         await run.AllAsync(loggers.Select(logger => logger.CaughtUpAsync(Run.Wrong)));
         await run.AllAsync(loggers.Select(logger => logger.VerifyAsync()));
+        await run.AllAsync(loggers.Select(logger => logger.Server.StopAsync()));
         await run.AllAsync(_clusters.Select(cluster => VerifyLogsAsync(cluster, loggers)));
         Array.ForEach(_clusters, cluster => cluster.Dispose());
     }
@@ -116,7 +117,7 @@ internal sealed class SoakScenario(Run run, Programs programs, Soak soak)
         foreach (Node node in cluster.Nodes)
             await node.Server.StopAsync();
         string[] logs = [.. cluster.Nodes.Select(node => node.Data), .. loggers.Select(one => one.FolderOf(cluster))];
-        await programs.RunAsync("Logger", ["verify", .. cluster.Nodes.Select(node => node.Data)]);
+        await programs.RunAsync("Logger", ["verify", .. logs]);
         // Each pair, because a replica may have cut the part of its log in which two others differ.
         for (int i = 0; i < logs.Length; i++)
         {
