@@ -32,27 +32,28 @@ internal sealed class GetRun(MemcachedSession session) : IRequestRun
     /// <inheritdoc/>
     public async ValueTask<bool> TryServeAsync()
     {
-        KeyReads reads;
         try
         {
-            KeyQueries queries = session.Store.Queries(ReadMode.Server, CancellationToken.None);
-            reads = await queries.ReadManyAsync(_keys, BytesMax).ConfigureAwait(false);
-            // Shards answer at different moments, so a later request may have been read before an earlier one. Entries
-            // that a second read finds unchanged all held at the moment between the two.
-            if (_requests.Count > 1 && reads.Index == 0)
-            {
-                KeyReads again = await queries.ReadManyAsync(_keys, BytesMax).ConfigureAwait(false);
-                if (reads.Entries.Zip(again.Entries, IsUnchanged).Contains(false))
-                    return false;
-            }
+            return await TryReadAndAnswerAsync().ConfigureAwait(false);
         }
         catch (ClientException failure)
         {
-            if (failure.Result.IsRefused)
+            // One shard's failure must not be the answer to requests for the others.
+            if (failure.Result.IsRefused || (_requests.Count > 1 && session.Store.Routed.IsSharded))
                 return false;
             _requests.ForEach(_ => session.AnswerFailure(failure.Result, isQuiet: false));
             return true;
         }
+    }
+
+    // A touch keeps the version.
+    private static bool IsUnchanged(KeyEntry? first, KeyEntry? second) =>
+        first?.Version == second?.Version && first?.Expires == second?.Expires;
+
+    private async ValueTask<bool> TryReadAndAnswerAsync()
+    {
+        KeyQueries queries = session.Store.Queries(ReadMode.Server, CancellationToken.None);
+        KeyReads reads = await queries.ReadManyAsync(_keys, BytesMax).ConfigureAwait(false);
         // A single read makes the store begin to count versions.
         if (_requests.Exists(request => request.NeedsVersion) && reads.Entries.Any(entry => entry is { Version: 0 }))
             return false;
@@ -60,15 +61,17 @@ internal sealed class GetRun(MemcachedSession session) : IRequestRun
         if (!session.Connection.HasRoomFor(bytes))
             return false;
         using DoorConnection.Held held = session.Connection.Hold(bytes);
+        // Shards answer at different moments, so a later request may have been read before an earlier one. Entries
+        // that a second read finds unchanged were all present at the moment between the two.
+        if (_requests.Count > 1 && reads.Index == 0)
+        {
+            KeyReads again = await queries.ReadManyAsync(_keys, BytesMax).ConfigureAwait(false);
+            if (reads.Entries.Zip(again.Entries, IsUnchanged).Contains(false))
+                return false;
+        }
         await AnswerAsync(reads.Entries).ConfigureAwait(false);
         return true;
     }
-
-    // A touch keeps the version, and a store that has had no edit counts none.
-    private static bool IsUnchanged(KeyEntry? first, KeyEntry? second) => first is null || second is null
-        ? first == second
-        : first.Version == second.Version && first.Expires == second.Expires
-            && first.Value.Span.SequenceEqual(second.Value.Span);
 
     private bool TryAddMeta(Words words)
     {

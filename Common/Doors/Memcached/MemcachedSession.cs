@@ -8,7 +8,8 @@ using Microsoft.Extensions.Logging;
 namespace Chorus.Doors;
 
 /// <summary>
-/// One connection of a client of memcached. Its requests take effect in their order.
+/// One connection of a client of memcached. Its requests take effect in their order, except that a sharded store
+/// orders pipelined sets only within a slot.
 /// </summary>
 internal sealed class MemcachedSession
 {

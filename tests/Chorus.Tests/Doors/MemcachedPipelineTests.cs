@@ -231,6 +231,19 @@ public sealed class MemcachedPipelineTests
     }
 
     [Fact]
+    public void A_shard_that_is_down_fails_only_its_own_gets()
+    {
+        using RunningStore store = TwoGroups(out string atHome, out string elsewhere);
+        using var line = new TextLine(_port);
+        line.Ask($"set {atHome} 0 0 1\r\nx\r\n", "STORED\r\n");
+        store["b"].Stop();
+
+        line.Send($"mg {atHome}\r\nmg {elsewhere}\r\nmg {atHome}\r\n");
+
+        Assert.Equal(["HD", "SERVER_ERROR", "HD"], Enumerable.Range(0, 3).Select(_ => line.Ask("").Split(' ')[0]));
+    }
+
+    [Fact]
     public void A_set_waits_for_that_of_another_shard_only_if_nobody_will_be_told_of_its_failure()
     {
         using RunningStore store = TwoGroups(out string atHome, out string elsewhere, "-valuemax", "4");
