@@ -14,6 +14,7 @@ internal static class PlanRules
     ];
     private static readonly string[] SetIfSecure =
         ["insecure", "auth", "keyring", "as", "advertise", "kafka-advertise"];
+    private static readonly string[] UnplannedPorts = ["memcached", "cs733"];
 
     // A server with one of these passes its check, and exits when it is started.
     private static readonly string[] Exiting = ["check-flags", "help", "h", "version"];
@@ -43,6 +44,13 @@ internal static class PlanRules
         Require(!FlagList.Has(flags, "kafka"), "-kafka cannot follow --", "Write -kafka 9092 before it");
         Refuse(flags, [.. SetForEachNode, .. SetForEachLogger.Select(OfLoggers)], "it is set for each node");
         Refuse(flags, [.. Exiting, .. Exiting.Select(OfLoggers)], "the servers would exit at once");
+        foreach (string port in UnplannedPorts.Where(name => FlagList.Has(flags, name)))
+        {
+            Require(
+                plan.Target != TargetKind.Local || plan.Nodes.Count() == 1,
+                $"-{port} would give all nodes on this machine the same port",
+                "Boot one node, put each on a machine of its own with -on, or start the nodes by hand");
+        }
         string[] ofLoggers = FlagList.Dropped(flags, FlagList.ForNodes(flags));
         string cure = plan switch
         {

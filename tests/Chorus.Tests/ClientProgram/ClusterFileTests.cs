@@ -175,6 +175,7 @@ public sealed class ClusterFileTests : IDisposable
     [InlineData("boot 3 -on k8s -port 12000", "-port does not apply")]
     [InlineData("boot 3 -port 59000", "needs ports up to 66002")]
     [InlineData("boot 3 -- -data here", "-data cannot follow --")]
+    [InlineData("boot 3 -- -memcached :11211", "the same port")]
     [InlineData("boot 3 -groups 26", "-groups must be an integer from 1 to 25")]
     [InlineData("boot 21 -groups 2", "at most 20 nodes")]
     [InlineData("boot 3 -groups 2 -program DiskStorage", "cannot be sharded")]
