@@ -28,5 +28,8 @@ was_wiped() {
     [ "$(systemctl show -p SubState -p Job "chorus@$1" | grep -cxE 'SubState=(dead|failed)|Job=0?')" = 2 ]
 }
 
+# open_parent DATA: root's umask may have closed it when a mount point was made. systemd opens only DATA itself.
+open_parent() { [ ! -d "${1%/*}" ] || chmod a+x "${1%/*}"; }
+
 # unlink_from_volume UNIT: 0.10.0 had the volume start the server, even in rescue mode or after the operator had stopped it.
 unlink_from_volume() { rm -f /etc/systemd/system/var-lib-chorus*.mount.wants/"$1"; }

@@ -58,9 +58,6 @@ look_at_empty() {
   else say empty; fi
 }
 
-# open_parent DATA: root's umask may have closed it when a mount point was made. systemd opens only DATA itself.
-open_parent() { [ ! -d "${1%/*}" ] || chmod a+x "${1%/*}"; }
-
 # configure DATA VARIABLES PROGRAM ARGUMENTS UNIT-TEXT VOLUME-UNIT-TEXT
 #
 # The drop-in names the folder to which the link "current" leads now, and is written only while the server is stopped.
