@@ -40,14 +40,15 @@ has() {
     minio) has namespaces && [ -x "$minio/bin/minio" ] ;;
     namespaces) [ "$(id -u)" = 0 ] && command -v tc && unshare -n true ;;
     sshd) has namespaces && [ -x /usr/sbin/sshd ] && command -v ssh ;;
-    production) has sshd && has sudo && has prometheus && has kcat && has openssl ;;
     kubernetes) has namespaces && has openssl && [ -x "$kubernetes/bin/kube-apiserver" ] ;;
     image-tools) has namespaces && has buildah && has debootstrap && has jq && [ -x "$kubernetes/bin/docker-compose" ] ;;
     emulator)
       has namespaces && has linker && has qemu-system-x86_64 && has debootstrap && has mkfs.ext4 && has ssh &&
         apt-cache show linux-image-cloud-amd64 ;;
     docker-engine) has image-tools && PATH=$PATH:/usr/sbin command -v dockerd ;;
-    containers) has minio && has linker && has systemd-nspawn && has debootstrap && has ssh && has faketime ;;
+    containers)
+      has minio && has linker && has systemd-nspawn && has debootstrap && has ssh && has faketime && has keyring-clients &&
+        has kcat && has jq && has curl && has prometheus ;;
     linker) [ -z "$(native_obstacle)" ] ;;
     small-disk) unshare -m true || unshare -rm true ;;
     *) command -v "$1" ;;
@@ -90,7 +91,6 @@ install_tool() {
     minio) micromamba create -y -p "$minio" --override-channels -c conda-forge minio-server ;;
     namespaces) apt_install iproute2 ;;
     sshd) apt_install openssh-server openssh-client ;;
-    production) bring sshd sudo prometheus kcat openssl ;;
     kubernetes)
       apt_install openssl
       micromamba create -y -p "$kubernetes" --override-channels -c conda-forge \
@@ -99,7 +99,9 @@ install_tool() {
     browser) bring seaweedfs && apt_install chromium nginx-light kcat openssl python3-jwt python3-cryptography ;;
     emulator) apt_install qemu-system-x86 debootstrap e2fsprogs openssh-client gcc libc6-dev && apt-get update ;;
     docker-engine) bring image-tools && apt_install docker.io tini ;;
-    containers) bring minio linker && apt_install systemd-container debootstrap openssh-client faketime ;;
+    containers)
+      bring minio linker libzmq node aiohttp &&
+        apt_install systemd-container debootstrap openssh-client faketime openssl kcat jq curl prometheus ;;
     linker) apt_install gcc libc6-dev ;;
     go) apt_install golang-go ;;
     wine) apt_install wine wine64 ;;

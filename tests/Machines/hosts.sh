@@ -38,11 +38,13 @@ use_release() {
   mv download/chorus-*/ release
 }
 
+dotnet_folder() { dirname "$(readlink -f "$(command -v dotnet)")"; }
+
 # provide_programs: after isolate. With RELEASE=1, the archive's programs cover bin/, and .NET is gone.
 # Otherwise .NET is in $folder/dotnet, where every user can reach it.
 provide_programs() {
   local dotnet
-  dotnet=$(dirname "$(readlink -f "$(command -v dotnet)")")
+  dotnet=$(dotnet_folder)
   mkdir -p dotnet "$root/bin"
   if [ -z "${RELEASE:-}" ]; then
     mount --bind "$dotnet" dotnet
@@ -70,14 +72,6 @@ page() {
   done
   [ -n "$commands" ] || fail "the deployment pages have no block with '$1'"
   lines <<<"$commands" || fail "the block with '$1' failed"
-}
-
-# guide PATTERN: runs the block of the guide to production that has such a line.
-guide() {
-  local commands
-  commands=$(block docs/production.md "$1")
-  [ -n "$commands" ] || fail "the guide has no block with '$1'"
-  lines <<<"${commands//$'\\\n'/}" || fail "the block with '$1' failed"
 }
 
 # http_status FOLDER ADDRESS

@@ -9,6 +9,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 TREE = Path(os.environ["MACHINES_TREE"])
+# The folder of .NET, if the machines are to run portable programs.
+DOTNET = os.environ.get("MACHINES_DOTNET")
 CGROUPS = Path("/run/cgroups")
 PATIENCE_SECONDS = 180
 PROGRAMS = "opt/chorus-launch"
@@ -57,6 +59,16 @@ def without_ssh(machines):
         yield
     finally:
         UNREACHABLE.write_text("")
+
+
+@contextmanager
+def unplugged(machine):
+    """No packet reaches a machine meanwhile. Its servers go on."""
+    call("ip", "link", "set", machine.name, "down")
+    call("ip", "neighbour", "flush", "dev", "switch")
+    yield
+    call("ip", "link", "set", machine.name, "up")
+    wait_until(lambda: machine.run("true").returncode != 0 and f"{machine.name} does not return")
 
 
 class Machine:
@@ -113,7 +125,7 @@ class Machine:
 
     def erase(self):
         self.cut_power()
-        call("umount", self.root)
+        call("umount", "--recursive", self.root)
         shutil.rmtree(self.name)
         self._make_disk()
 
@@ -134,6 +146,10 @@ class Machine:
     def run(self, command):
         words = ["ssh", "-n", f"root@{self.address}", command]
         return subprocess.run(words, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
+
+    def write(self, path, text):
+        (self.root / path).parent.mkdir(parents=True, exist_ok=True)
+        (self.root / path).write_text(text)
 
     def files(self, *patterns):
         """The contents of some files, also while the machine is off."""
@@ -159,8 +175,11 @@ class Machine:
         # Nothing here outlives the test, so its flushes need not reach the disk.
         layers = f"lowerdir={TREE}/tree,upperdir={self.name}/changes,workdir={self.name}/work,volatile"
         call("mount", "-t", "overlay", "-o", layers, self.name, self.root)
+        if DOTNET:
+            call("mount", "--bind", "--mkdir", "-o", "ro", DOTNET, self.root / "usr/share/dotnet")
+            (self.root / "usr/bin/dotnet").symlink_to("/usr/share/dotnet/dotnet")
         for home in ("root", "home/deploy"):
-            (self.root / home / ".bashrc").write_text(f"umask {self.umask}\n")
+            self.write(f"{home}/.bashrc", f"umask {self.umask}\n")
 
     def _ip(self, *words):
         call("ip", "-n", self.name, *words)

@@ -2,12 +2,14 @@
 
 import json
 import re
+import shlex
 import shutil
 from pathlib import Path
 
 import invariants
 from machines import Violation, wait_until
-from world import PROGRAMS, Cluster, Recording
+from terminal import PROGRAMS, expect, run, run_soon
+from world import Cluster, Recording
 
 # All machines share this one's processors.
 FLAGS = ["-history", "-election", "2000", "-heartbeat", "200"]
@@ -104,9 +106,13 @@ def found(world, size, has_logger):
         # As for a volume. Root's umask decides who can pass its parent.
         world.ssh(machines[0], "mkdir -p /var/lib/chorus/node0")
     boot_on(world, cluster, machines, size, has_logger)
+    admit_application(world, cluster)
+    return cluster
+
+
+def admit_application(world, cluster):
     world.tool(cluster, "admit", "app", "-role", "writer", "-out", cluster.application)
     write(world, cluster)
-    return cluster
 
 
 def hand_out(world, cluster):
@@ -185,19 +191,52 @@ def upgrade(world, cluster):
 
 @when(lambda world, cluster: cluster.is_whole and (cluster.recording is None or cluster.is_recorded))
 def hand_over(world, cluster):
-    keys = Path(cluster.name, "keys")
-    for secret in sorted(keys.glob("*.key_secret")):
-        world.client("access", "rotate", secret.name.removesuffix(".key_secret"), *cluster.keyring)
-    if "revoked" in world.tool(cluster, "push", "-wait", 120).text:
+    former = shutil.copytree(f"{cluster.name}/keys", world.new_name("former"))
+    if "revoked" in world.guide(cluster, "access rotate").text:
         raise Violation("success is true: a push that has succeeded speaks of a revoked key")
     hand_out(world, cluster)
     if cluster.recording:
         attach_to(world, cluster, cluster.recording.owner)
-    world.tool(cluster, "upgrade", "-wait", 300)
-    world.say(f"rm {keys}/trusted/*.old.key {keys}/server.old.key")
-    for old in [*keys.glob("trusted/*.old.key"), keys / "server.old.key"]:
-        old.unlink()
-    push(world, cluster)
+    world.guide(cluster, "rm prod/keys/trusted/")
+
+    # The cluster's public key is no secret.
+    shutil.copy(f"{cluster.name}/keys/server.key", former)
+    for key in filter(None, ["client", cluster.nodes[0], cluster.logger]):
+        if world.ask("get", next(iter(cluster.values)), "-keyring", former, "-as", key, "-timeout", 5).code == 0:
+            raise Violation(f"access ends: the former operator of {cluster.name} reads as {key}")
+    write(world, cluster)
+
+
+def await_certificates(cluster):
+    """Each server has the certificate of the launch folder, and a strict client accepts it."""
+    for name, machine in cluster.servers.items():
+        check = f"-CAfile {cluster.application}/ca.crt -x509_strict -verify_return_error"
+        check += f" -verify_{'hostname' if machine.has_name else 'ip'} {machine.host}"
+        served = f"openssl s_client -connect {cluster.http_address_of(name)} {check} | openssl x509 -serial -noout"
+        run_soon(served, prints=run(f"openssl x509 -serial -noout -in {cluster.name}/tls/{machine.host}.pem").output)
+
+
+def can_push(cluster):
+    return cluster.is_reachable and (cluster.recording is None or cluster.is_recorded)
+
+
+@when(lambda world, cluster: can_push(cluster))
+def renew_certificates(world, cluster):
+    def look():
+        return [
+            (
+                Path(cluster.name, "tls", f"{machine.host}.pem").read_text(),
+                machine.run(f"systemctl show -p MainPID {unit_of(name)}").stdout,
+            )
+            for name, machine in cluster.servers.items()
+        ]
+
+    before = look()
+    world.guide(cluster, "push -dir prod -renew")
+    await_certificates(cluster)
+    for (old_certificate, old_process), (certificate, process) in zip(before, look(), strict=True):
+        expect(certificate != old_certificate, "every machine has a new certificate")
+        expect(process == old_process, "a push leaves the servers running")
 
 
 @when(lambda world, cluster: cluster.is_whole)
@@ -399,6 +438,12 @@ def move_node(world, cluster):
     hand_out(world, cluster)
 
 
+def announce_address(world, cluster, machine):
+    server = cluster.servers_on(machine)[0].removeprefix("node")
+    changes = [("launch 1", f"launch {server}"), ("'root@host1 10.0.0.11'", shlex.quote(machine.line))]
+    world.guide(cluster, "launch 1 -dir prod -host", changes)
+
+
 @when(lambda world, cluster: cluster.is_whole and has_no_guests(world, cluster))
 def change_address(world, cluster):
     of_nodes = {cluster.servers[node] for node in cluster.nodes}
@@ -408,7 +453,7 @@ def change_address(world, cluster):
         world.say(f"# {machine.name} now has the address {address}")
         machine.change_address(address)
     for machine in machines:
-        world.tool(cluster, "launch", cluster.servers_on(machine)[0], "-host", machine.line, "-wait", 300)
+        announce_address(world, cluster, machine)
     hand_out(world, cluster)
     if cluster.recording and of_nodes <= set(machines):
         cluster.recording.is_current = False
@@ -416,20 +461,20 @@ def change_address(world, cluster):
             attach_to(world, cluster, owner)
 
 
-@when(lambda world, cluster: cluster.is_reachable and (cluster.recording is None or cluster.is_recorded))
-def collect(world, cluster):
+@when(lambda world, cluster: can_push(cluster))
+def collect(world, cluster, machine=None):
     world.say(f"rm -r {cluster.name}")
-    shutil.rmtree(cluster.name)
+    shutil.rmtree(cluster.name, ignore_errors=True)
     cluster.copies.clear()
-    line = world.random.choice(cluster.machines).line
-    outcome = world.try_tool(cluster, "collect", "-host", line, "-wait", 120, may_interrupt=True)
+    machine = machine or world.random.choice(cluster.machines)
+    outcome = world.try_guide(cluster, "cluster collect", [("root@host1", shlex.quote(machine.line))])
     if "was interrupted, run push" in outcome.text:
         world.tool(cluster, "push", "-wait", 120)
     elif outcome.code != 0:
         raise Violation(f"advice works: collect ends with {outcome.code}: {outcome.text}")
     wait_until(lambda: invariants.find_untruth(world, cluster))
     world.tool(cluster, "admit", "app", "-out", cluster.application, "-wait", 120)
-    world.tool(cluster, "push", "-renew", "-wait", 120)
+    renew_certificates(world, cluster)
 
 
 def find_upload_lag(world, cluster):

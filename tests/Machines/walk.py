@@ -1,6 +1,8 @@
-"""walk.py SEED STEPS: takes random steps, and checks the invariants after each. test-walk starts it."""
+"""walk.py SEED|NAME STEPS: takes the steps of a walk, and checks the invariants after each. test-walk starts it."""
 
+import importlib
 import os
+import subprocess
 import sys
 from collections import Counter
 from pathlib import Path
@@ -8,9 +10,9 @@ from pathlib import Path
 import events  # noqa: F401 (it registers its steps)
 import invariants
 import procedures
-import sharing
-import volumes
+import walks
 from machines import Network, Violation
+from terminal import PROGRAMS
 from world import World
 
 MACHINES = 8
@@ -32,7 +34,13 @@ def begin(world):
     procedures.attach_to(world, guest, owner)
 
 
-def walk(world, steps, counts):
+def walk_fixed(world, name):
+    module = importlib.import_module(f"walks.{name.replace('-', '_')}")
+    for step in walks.STEPS[module.__name__]:
+        take(world, step.__name__, lambda step=step: step(world))
+
+
+def walk_at_random(world, steps, counts):
     take(world, "two clusters with one Logger", lambda: begin(world))
     names = [None] * int(steps) if steps.isdigit() else steps.split(",")
     for number, name in enumerate(names, 1):
@@ -70,22 +78,23 @@ def main(seed, steps):
     counts = Counter()
     try:
         world = World(seed, network.machines)
-        if seed == "volumes":
-            for step in volumes.steps(world):
-                take(world, step.__name__, step)
-        elif seed == "sharing":
-            sharing.walk(world)
+        if seed.isdigit():
+            walk_at_random(world, steps, counts)
+        elif seed == "shell":
+            world.start_machines(6)
+            print("The key and the address of the bucket chorus are in bucket.env.")
+            subprocess.run(["bash"], env={**os.environ, "PATH": f"{PROGRAMS}:{os.environ['PATH']}"}, check=False)
         else:
-            walk(world, steps, counts)
+            walk_fixed(world, seed)
     except Violation as violation:
         show_journals(network.machines)
-        print(f"seed {seed} has broken an invariant. {violation}")
+        print(f"the walk {seed} has failed: {violation}")
         return 1
     finally:
         network.close()
         if counts:
             show_counts(counts)
-    print(f"\nseed {seed}: all invariants held")
+    print(f"\nthe walk {seed} has passed")
     return 0
 
 

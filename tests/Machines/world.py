@@ -1,19 +1,24 @@
-"""What the operator knows of the machines and the clusters, and the terminal in which the commands run."""
+"""What the operator knows of the machines and the clusters, and the commands of the launch tool with their mishaps."""
 
 import os
 import random
+import re
 import shlex
 import subprocess
 import time
 from dataclasses import dataclass, field
 from pathlib import Path
 
+import terminal
 from machines import Machine, Violation
+from terminal import COMMAND_SECONDS, PROGRAMS, Outcome
 
-PROGRAMS = Path(os.environ["PROGRAMS"])
+GUIDE = "docs/production.md"
 TOOL = os.environ.get("TOOL", PROGRAMS / "Client")
-COMMAND_SECONDS = 900
 INTERRUPTED_SHARE = 0.2
+
+# All machines share this one's processors, and the manual's commands have no flags for that.
+PATIENT = "[Service]\nEnvironment=CHORUS_ELECTION=2000 CHORUS_HEARTBEAT=200\n"
 
 
 @dataclass(eq=False)
@@ -99,21 +104,15 @@ class Cluster:
     def servers_on(self, machine):
         return [name for name, place in self.servers.items() if place is machine]
 
+    def http_address_of(self, server):
+        port = (18000 if server in self.nodes else 18500) + int(server.lstrip("nodelg"))
+        return f"{self.servers[server].host}:{port}"
+
     def http_addresses(self):
         """Those of the servers that run, with a shared Logger."""
-        addresses = [
-            f"{machine.host}:{(18000 if name in self.nodes else 18500) + int(name.lstrip('nodelg'))}"
-            for name, machine in self.servers.items()
-            if machine.is_on and self.is_running
-        ]
+        running = [name for name, machine in self.servers.items() if machine.is_on and self.is_running]
+        addresses = [self.http_address_of(name) for name in running]
         return addresses + ([self.recording.http] if self.recording and self.recording.machine.is_on else [])
-
-
-@dataclass
-class Outcome:
-    code: int
-    output: str
-    text: str
 
 
 class World:
@@ -123,6 +122,7 @@ class World:
         self.clusters = []
         # Machines with the remains of a cluster that no longer uses them.
         self.leftovers = []
+        self._interrupted_share = INTERRUPTED_SHARE if seed.isdigit() else 0
         self._names = 0
         self._began = time.monotonic()
 
@@ -138,6 +138,18 @@ class World:
 
     def unused(self):
         return [machine for machine in self.machines if self.tenant_of(machine) is None]
+
+    def start_machines(self, count):
+        """Starts the first ones for a fixed walk, which calls them by their names."""
+        for machine in self.machines[:count]:
+            machine.has_name = True
+            machine.write("etc/systemd/system/chorus@.service.d/busy.conf", PATIENT)
+            names = Path("hosts").read_text()
+            # As on Debian, a machine's own name leads to a loopback address. host1 shows the other case.
+            if machine.name != "host1":
+                names = names.replace(f"{machine.address} {machine.name}", f"127.0.1.1 {machine.name}")
+            machine.write("etc/hosts", names)
+            machine.start()
 
     def new_name(self, prefix):
         self._names += 1
@@ -164,11 +176,31 @@ class World:
         return self._require(Outcome(result.returncode, result.stdout, result.stdout + result.stderr))
 
     def try_tool(self, cluster, verb, *words, may_interrupt=False):
-        """Runs a command of the launch tool. Some are first killed midway, and what those have printed counts too."""
-        words = ["cluster", verb, "-dir", cluster.name, *map(str, words)]
+        return self._try_client(["cluster", verb, "-dir", cluster.name, *map(str, words)], may_interrupt)
+
+    def try_guide(self, cluster, pattern, changes=()):
+        """Runs a block of the guide for this cluster, with some words changed. Returns the last outcome."""
+        for command in terminal.commands_of(GUIDE, pattern):
+            command = re.sub(r"\bprod\b", cluster.name, command)
+            for printed, wanted in changes:
+                terminal.expect(printed in command, f"the guide has '{printed}' in '{command}'")
+                command = command.replace(printed, wanted)
+            if command.startswith("Client cluster "):
+                outcome = self._try_client(shlex.split(command)[1:], may_interrupt=True)
+            else:
+                outcome = terminal.attempt(command)
+            if outcome.code != 0:
+                break
+        return outcome
+
+    def guide(self, cluster, pattern, changes=()):
+        return self._require(self.try_guide(cluster, pattern, changes))
+
+    def _try_client(self, words, may_interrupt):
+        """In a random walk, some commands are first killed midway, and what those have printed counts too."""
         delay = self.random.uniform(0.1, 4)
         killed = ""
-        if self.random.random() < INTERRUPTED_SHARE and may_interrupt:
+        if self.random.random() < self._interrupted_share and may_interrupt:
             self.say(f"timeout -s KILL {delay:.1f} Client {shlex.join(words)}")
             outcome = self.run(["timeout", "--foreground", "-s", "KILL", f"{delay:.1f}", TOOL, *words])
             # timeout ends with 124 if the command has ended by itself just before the signal.
@@ -195,7 +227,7 @@ class World:
         return Outcome(forced.code, forced.output, outcome.text + forced.text)
 
     def tool(self, cluster, verb, *words):
-        """The same for a step of the guide, which must succeed."""
+        """Runs a command of the launch tool as a step of the guide, which must succeed."""
         return self._require(self.try_tool(cluster, verb, *words, may_interrupt=True))
 
     def run(self, words, text=""):
