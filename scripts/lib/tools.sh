@@ -39,7 +39,6 @@ has() {
     seaweedfs) [ -x "$seaweedfs/bin/weed" ] ;;
     minio) has namespaces && [ -x "$minio/bin/minio" ] ;;
     namespaces) [ "$(id -u)" = 0 ] && command -v tc && unshare -n true ;;
-    sshd) has namespaces && [ -x /usr/sbin/sshd ] && command -v ssh ;;
     kubernetes) has namespaces && has openssl && [ -x "$kubernetes/bin/kube-apiserver" ] ;;
     image-tools) has namespaces && has buildah && has debootstrap && has jq && [ -x "$kubernetes/bin/docker-compose" ] ;;
     emulator)
@@ -90,7 +89,6 @@ install_tool() {
     seaweedfs) micromamba create -y -p "$seaweedfs" --override-channels -c conda-forge seaweedfs=4.18 ;;
     minio) micromamba create -y -p "$minio" --override-channels -c conda-forge minio-server ;;
     namespaces) apt_install iproute2 ;;
-    sshd) apt_install openssh-server openssh-client ;;
     kubernetes)
       apt_install openssl
       micromamba create -y -p "$kubernetes" --override-channels -c conda-forge \

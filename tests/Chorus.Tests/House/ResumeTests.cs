@@ -57,7 +57,7 @@ public sealed class ResumeTests
     [InlineData("keyring", "tests/Clients/test-keyring", "clients/javascript/test/a.js", "tests/Packages/A.cs")]
     [InlineData("pytest", "tests/Docs/test-frameworks", "clients/python/tests/a.py", "tests/Packages/A.cs")]
     [InlineData("system test", "scripts/system-test", "clients/python/tests/shop.py", "clients/python/tests/a.py")]
-    [InlineData("ssh", "tests/Machines/test-ssh", "clients/javascript/test/admitted.mjs", "clients/python/tests/a.py")]
+    [InlineData("ssh", "tests/Machines/test-walk", "clients/javascript/test/admitted.mjs", "clients/python/tests/a.py")]
     public void A_check_is_repeated_only_for_its_own_files(string title, string program, string used, string unused)
     {
         Assert.Equal("repeated", Resume(title, program, afterPass: $"echo >{used}"));
