@@ -1,4 +1,4 @@
-# Sourced by scripts/test and scripts/pack: the programs that some checks need, and how to install them.
+# Sourced by scripts/test, scripts/pack and some checks: the programs that some checks need, and how to install them.
 # shellcheck shell=bash
 
 : "${root:?scripts/lib/stages.sh sets it}"
@@ -117,6 +117,17 @@ bring() {
     [ "${CI:-}" != true ] || code=1
   done
   return "$code"
+}
+
+# build_last_release: from the history of this tree. Exports PREVIOUS, the folder of its portable programs.
+build_last_release() {
+  local commit tree
+  commit=$(sed -n 's/^## .*(commit \(.*\))$/\1/p' "$root/CHANGELOG.md" | sed -n 1p)
+  tree=$root/artifacts/release-$commit
+  export PREVIOUS=$tree/bin
+  mkdir -p "$tree"
+  # The release may ask for an older SDK than this tree does.
+  git -C "$root" archive "$commit" | tar -x -C "$tree" && cp "$root/global.json" "$tree" && "$tree/scripts/build"
 }
 
 # lint TOOL: the folder of the linters also has a Python, which no other stage may pick up.

@@ -123,6 +123,11 @@ class Machine:
         for folder, _, _ in os.walk(self._cgroup, topdown=False):
             os.rmdir(folder)
 
+    def shut_down(self):
+        self.run("systemctl --no-block start poweroff.target")
+        wait_until(lambda: self._container.poll() is None and f"{self.name} does not shut down")
+        self.cut_power()
+
     def erase(self):
         self.cut_power()
         call("umount", "--recursive", self.root)

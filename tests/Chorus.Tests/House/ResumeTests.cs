@@ -68,7 +68,7 @@ public sealed class ResumeTests
     [InlineData("echo '- Another change.' >CHANGELOG.md", "skipped")]
     [InlineData("echo '## 1.0.0 (commit abc123)' >CHANGELOG.md", "repeated")]
     public void The_upgrade_under_systemd_is_repeated_after_a_release(string change, string expected) =>
-        Assert.Equal(expected, Resume("systemd", "tests/Machines/test-systemd", afterPass: change));
+        Assert.Equal(expected, Resume("systemd", "tests/Machines/test-walk", afterPass: change));
 
     [LinuxTheory]
     [InlineData("echo >tests/Chorus.SystemTest/A.cs", "")]
