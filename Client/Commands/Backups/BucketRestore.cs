@@ -28,6 +28,7 @@ internal sealed class BucketRestore : IDisposable
     private readonly ClusterEntry _cluster;
     private readonly BucketFolder _folder;
     private readonly FolderListing _listing;
+    private readonly List<string> _damagedKeys = [];
     private NodeDirectory? _directory;
     private MissingParents? _parents;
     private RestorePlan? _downloaded;
@@ -105,6 +106,7 @@ internal sealed class BucketRestore : IDisposable
             {
                 _terminal.Error.WriteLine($"warning: {error.Message}");
                 download.DamagedKeys.ForEach(_listing.Exclude);
+                _damagedKeys.AddRange(download.DamagedKeys);
                 plan = Replan(planner, to, plan);
                 Empty(directory);
             }
@@ -175,7 +177,7 @@ internal sealed class BucketRestore : IDisposable
         StoredMessages stored;
         try
         {
-            stored = ListMessages();
+            stored = MessagesIn(_listing);
         }
         catch (ChorusException error)
         {
@@ -209,7 +211,7 @@ internal sealed class BucketRestore : IDisposable
     // Uploads the messages that only the log has, and refuses a history that still has gaps.
     private void CompleteHistory(ReplayedState state)
     {
-        StoredMessages stored = ListMessages();
+        StoredMessages stored = MessagesIn(_listing);
         using var rebuilt = new RebuiltMessages(
             stored, state.Store.Topics, new TopicFolder(_directory!.Storage), new ParallelCalls(CallsMax));
         state.Messages!.Replay(rebuilt);
@@ -218,10 +220,10 @@ internal sealed class BucketRestore : IDisposable
             throw LoggerRestore.MissingHistory($"nothing was restored, because {first}");
     }
 
-    private StoredMessages ListMessages()
+    private StoredMessages MessagesIn(FolderListing listing)
     {
         var stored = new StoredMessages(_root, _cluster.Id);
-        stored.Take(_listing);
+        stored.Take(listing);
         return stored;
     }
 
@@ -230,8 +232,10 @@ internal sealed class BucketRestore : IDisposable
         inheritance.GiveTo(_root, heir);
         if (!inheritance.Ends.Any())
             return;
-        // Retention may have gone on until the heir was recorded, so the bucket is listed again.
-        StoredHistory history = HistoryOf(state, ListMessages());
+        // Messages were uploaded since the first listing, and retention may have gone on until the heir was recorded.
+        var listing = new FolderListing(_folder);
+        _damagedKeys.ForEach(listing.Exclude);
+        StoredHistory history = HistoryOf(state, MessagesIn(listing));
         foreach (string gap in history.Gaps)
             _terminal.Error.WriteLine($"warning: {gap}");
         HasLostWrites = history.Gaps.Count > 0;

@@ -420,6 +420,30 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
     }
 
     [Fact]
+    public async Task An_heir_reads_the_trimmed_messages_that_the_bucket_had_only_in_the_log()
+    {
+        Guid lost;
+        using (var replica = new RunningReplica("a", Folder("a")))
+        {
+            using RunningLogger logger = StartLogger("log0", replica);
+            await PublishTrimmedAsync(replica, logger, 0, 120);
+            lost = new Guid((await ClaimedAsync(replica, logger)).ClusterId.Span);
+        }
+        using var root = new S3Bucket(_address, Key, default);
+        // As if the Logger had stopped after the upload of the log.
+        foreach (ListedObject messages in root.List($"{lost}/topics/").ToList())
+            root.Delete(messages.Key);
+        HostEndpoint[] ports = FreePorts.Endpoints(5);
+
+        Restore(ExitCodes.Ok, ["-inherit", "-port", $"{ports[0]}", "-raft", $"{ports[1]}"]);
+
+        using var restored = new RunningReplica("b", Folder("b"), endpoints: ports);
+        using RunningLogger heir = StartLogger("log1", restored);
+        await ClaimedAsync(restored, heir);
+        Assert.Equal(Enumerable.Range(0, 120), await ReadAsync(restored));
+    }
+
+    [Fact]
     public void What_an_interrupted_restore_has_left_is_refused_before_the_download()
     {
         Directory.CreateDirectory(Path.Combine(Folder("b.unfinished"), "topics"));
