@@ -3,8 +3,8 @@ using Chorus.Common.Storage;
 namespace Chorus.Common.Log;
 
 /// <summary>
-/// Keeps the files of a folder open for a moment after they were read. The system reads ahead only within one open
-/// file, so a reader that opened its file for each page would wait for the disk each time. Thread-safe.
+/// Keeps the files of a folder open for a moment after they were read. A read by key takes a few bytes from each of
+/// many files, so opening them is much of its cost. Thread-safe.
 /// </summary>
 /// <remarks>
 /// The owner reports each name that it gives to another file, or removes. What another process does to the folder shows
