@@ -216,6 +216,7 @@ internal sealed class BucketRestore : IDisposable
             stored, state.Store.Topics, new TopicFolder(_directory!.Storage), new ParallelCalls(CallsMax));
         state.Messages!.Replay(rebuilt);
         rebuilt.Finish();
+        _damagedKeys.RemoveAll(key => ExtentObject.Parse(key) is { } one && stored.FindOwn(one.Extent) == one);
         if (!state.Messages.AllowsMissing && HistoryOf(state, stored).Gaps is [var first, ..])
             throw LoggerRestore.MissingHistory($"nothing was restored, because {first}");
     }

@@ -78,7 +78,8 @@ internal sealed class RebuiltMessages(StoredMessages stored, TopicState restored
         ExtentReader.Read(files, extent.Key, 0, bytes);
         if (ExtentObject.Of(extent.Key, bytes) is not { } found || !found.Content.Is(extent.Describe()))
             return null;
-        if (stored.Folder.LengthOf(found.Key) != found.Bytes)
+        // The listing leaves out damaged objects, so they are replaced.
+        if (stored.FindOwn(extent.Key) != found)
             stored.Folder.PutVerified(found.Key, bytes);
         return found;
     }

@@ -444,6 +444,48 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
     }
 
     [Fact]
+    public async Task An_heir_reads_the_trimmed_messages_of_a_damaged_object_if_the_log_has_them()
+    {
+        using var root = new S3Bucket(_address, Key, default);
+        BucketFolder Lost() => BucketFolder.Of(root, ClusterEntry.List(root).Single().Id);
+        using (var replica = new RunningReplica("a", Folder("a")))
+        {
+            LoggerCluster log0 = RunningLogger.Cluster("log0", Folder("log0"), replica.Join);
+            var manyBases = new UploadOptions { EveryMicros = 100_000, BaseMicros = 300_000 };
+            using (var early = new RunningLogger(new LoggerHostOptions
+            {
+                Clusters = [log0],
+                RemoteCopy = new BucketSettings(_address, Key, manyBases).Open([], NullLogger.Instance, default),
+            }))
+            {
+                await PublishTrimmedAsync(replica, early, 0, 40);
+                await Waiting.UntilAsync(
+                    async () =>
+                    {
+                        await ClaimedAsync(replica, early);
+                        var listing = new FolderListing(Lost());
+                        return listing.Bases is [.., var newest] && listing.ExtentsOf(newest)?.Count > 1;
+                    },
+                    "a base needs the first messages");
+            }
+            using RunningLogger logger = StartLogger(log0, _address);
+            await PublishTrimmedAsync(replica, logger, 40, 120);
+            await ClaimedAsync(replica, logger);
+        }
+        foreach (ExtentObject first in Listing()!.Extents.Where(one => one.Extent.First == 0))
+            Lost().Put(first.Key, new byte[first.Bytes]);
+        HostEndpoint[] ports = FreePorts.Endpoints(5);
+
+        string error = Restore(ExitCodes.Ok, ["-inherit", "-port", $"{ports[0]}", "-raft", $"{ports[1]}"]).Error;
+
+        Assert.Contains("damaged", error);
+        using var restored = new RunningReplica("b", Folder("b"), endpoints: ports);
+        using RunningLogger heir = StartLogger("log1", restored);
+        await ClaimedAsync(restored, heir);
+        Assert.Equal(Enumerable.Range(0, 120), await ReadAsync(restored));
+    }
+
+    [Fact]
     public void What_an_interrupted_restore_has_left_is_refused_before_the_download()
     {
         Directory.CreateDirectory(Path.Combine(Folder("b.unfinished"), "topics"));
