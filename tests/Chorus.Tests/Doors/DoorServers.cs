@@ -43,7 +43,7 @@ public sealed class TextLine : IDisposable
 
     public TextLine(int port)
     {
-        _client = new TcpClient("127.0.0.1", port) { NoDelay = true, ReceiveTimeout = 10_000 };
+        _client = new TcpClient("127.0.0.1", port) { NoDelay = true, ReceiveTimeout = Waiting.PatienceMs };
         _stream = _client.GetStream();
     }
 
