@@ -7,7 +7,7 @@ namespace Chorus.Common.Log;
 /// A place in one segment from which a reader goes on: reads ahead in blocks, verifies each record once, and closes
 /// the gaps that the marks of batches leave, so that a run of records can be shown where it was read.
 /// </summary>
-/// <param name="firstFillBytes">Short reads come first, so that whoever wants one record waits for no block.</param>
+/// <param name="firstFillBytes">The first read is short, so that a reader of one record waits for no block.</param>
 internal sealed class RecordCursor(int firstFillBytes = 64 << 10)
 {
     private const int BlockBytes = 1 << 20;
