@@ -6,7 +6,8 @@ namespace Chorus.Common.Client;
 /// <summary>One acquisition of a lock. Disposing it removes what it has written and not returned.</summary>
 /// <remarks>
 /// Exclusion rests only on creating the lock's key if it is absent. The queue makes it fair: each waiter has a ticket,
-/// a key with a lease, and the ticket with the lowest version is next.
+/// a key with a lease. The names of later tickets sort first, so a short listing from a ticket on finds those before it
+/// in the queue, however long that is.
 /// </remarks>
 internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
 {
@@ -19,10 +20,9 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
 
     // Stored as the flags of the lock's key, to recognize it if the response to its creation is lost.
     private readonly uint _mark = (uint)RandomNumberGenerator.GetInt32(1, int.MaxValue);
-    private readonly byte[] _ticket = ValueCodec.Key($"{QueueOf(owner.Name)}{Guid.NewGuid():N}");
     private readonly LockChanges _changes = new(owner);
     private ITimer? _renewal;
-    private bool _mayHaveTicket;
+    private byte[]? _ticket;
     private bool _mayHaveKey;
 
     /// <summary>The name of the lock whose queue a key belongs to; null if the key is not a ticket.</summary>
@@ -36,31 +36,25 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
     }
 
     /// <summary>Takes the lock if it is free and nobody waits.</summary>
-    public async Task<HeldLock?> TryAsync(CancellationToken cancellation)
-    {
-        var first = new KeyListing { Prefix = ValueCodec.Key(QueueOf(owner.Name)), Limit = 1, KeysOnly = true };
-        KeyPage queue = await Queries(cancellation).ListAsync(first).ConfigureAwait(false);
-        return queue.Entries.Count == 0 ? await TakeAsync(cancellation).ConfigureAwait(false) : null;
-    }
+    public async Task<HeldLock?> TryAsync(CancellationToken cancellation) =>
+        await ReadLatestAsync(cancellation).ConfigureAwait(false) is null
+            ? await TakeAsync(cancellation).ConfigureAwait(false)
+            : null;
 
     /// <summary>Waits in the queue. After a failure it can be called again, and keeps its place.</summary>
     public async Task<HeldLock> WaitAsync(CancellationToken cancellation)
     {
         while (true)
         {
-            List<KvEntry> queue = _mayHaveTicket ? await ReadQueueAsync(cancellation).ConfigureAwait(false) : [];
-            int place = queue.FindIndex(ticket => ticket.Key.Span.SequenceEqual(_ticket));
-            HeldLock? held = null;
-            if (place < 0)
-                held = await TryAsync(cancellation).ConfigureAwait(false);
-            else if (place < FrontPlaces)
-                held = await WaitAtFrontAsync(queue[..(place + 1)], cancellation).ConfigureAwait(false);
-            else
-                await WaitBehindAsync(queue[place - FrontPlaces], queue[place], cancellation).ConfigureAwait(false);
-            if (held is not null)
+            List<KeyEntry>? ahead = await ReadAheadAsync(cancellation).ConfigureAwait(false);
+            KeyEntry? latest = ahead is null ? await ReadLatestAsync(cancellation).ConfigureAwait(false) : null;
+            bool isNext = ahead is null ? latest is null : ahead.Count == 0;
+            if (isNext && await TakeAsync(cancellation).ConfigureAwait(false) is { } held)
                 return held;
+            if (ahead is not null)
+                await WaitBehindAsync(ahead, cancellation).ConfigureAwait(false);
             // If the ticket exists although the listing lacked it, the reads are stale, and need time.
-            if (place < 0 && !await EnqueueAsync(cancellation).ConfigureAwait(false))
+            else if (!await EnqueueAsync(latest, cancellation).ConfigureAwait(false))
                 await _changes.WaitAsync(owner.Key, onlyRemoval: true, cancellation).ConfigureAwait(false);
         }
     }
@@ -73,60 +67,65 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
         var check = new KeyEdit(owner.Key, KvEdit.Check) { Presence = KvPresence.Absent };
         if (_mayHaveKey && await owner.CleanUpAsync(check).ConfigureAwait(false) is { } key && IsOwn(key))
             await owner.CleanUpAsync(new(owner.Key, KvEdit.Delete) { Version = key.Version }).ConfigureAwait(false);
-        if (_mayHaveTicket)
+        if (_ticket is not null)
             await owner.CleanUpAsync(new(_ticket, KvEdit.Delete)).ConfigureAwait(false);
     }
 
-    // The tag puts the tickets into the lock's slot, where their versions can be compared.
+    // The tag puts the tickets into the lock's slot, where one listing reads them and their versions can be compared.
     private static string QueueOf(string name) => $"{name}/waiting{{{name}}}/";
 
     private bool IsOwn(KeyEntry key) => key.Flags == _mark && key.Value.Span.SequenceEqual(owner.Holder);
 
-    private KeyQueries Queries(CancellationToken cancellation) => owner.Requests.Queries("lock_queue", cancellation);
-
-    private ValueTask<List<KvEntry>> ReadQueueAsync(CancellationToken cancellation) =>
-        Queries(cancellation).ScanAsync(ValueCodec.Key(QueueOf(owner.Name)), keysOnly: true)
-            .OrderBy(ticket => ticket.Version).ToListAsync(cancellation);
-
-    // A ticket that has expired and was written again has a new version, and its place is at the end of the queue.
-    private async Task<List<KvEntry>> KeepRemainingAsync(List<KvEntry> tickets, CancellationToken cancellation)
+    // The latest ticket was written after its own name was chosen, so a name made of its version sorts before all.
+    // The tilde puts it after any ticket with a random name, whose waiter may in turn wait for this one.
+    private byte[] NameBehind(KeyEntry? latest)
     {
-        KeyReads reads = await Queries(cancellation).ReadManyAsync([.. tickets.Select(ticket => ticket.Key.Memory)])
-            .ConfigureAwait(false);
-        return [.. tickets.Where((ticket, i) => reads.Entries[i]?.Version == ticket.Version)];
+        string position = $"~{~(latest?.Version ?? 0):x16}";
+        string random = RandomNumberGenerator.GetHexString(TicketIdLength - position.Length, lowercase: true);
+        return ValueCodec.Key(QueueOf(owner.Name) + position + random);
     }
 
-    // Returns when one of the two tickets is gone.
-    private async Task WaitBehindAsync(KvEntry earlier, KvEntry own, CancellationToken cancellation)
+    private async Task<List<KeyEntry>> ListAsync(ReadOnlyMemory<byte> after, int count, CancellationToken cancellation)
     {
-        _changes.Watch(earlier.Key.ToByteArray());
-        do
-            await _changes.WaitAsync(earlier.Key.Memory, onlyRemoval: true, cancellation).ConfigureAwait(false);
-        while (await KeepRemainingAsync([earlier, own], cancellation).ConfigureAwait(false) is [_, _]);
-    }
-
-    // Takes the queue up to the own ticket, before which no new one can appear. Returns null if that ticket is gone.
-    private async Task<HeldLock?> WaitAtFrontAsync(List<KvEntry> front, CancellationToken cancellation)
-    {
-        KvEntry own = front[^1];
-        while (front.Contains(own))
+        var listing = new KeyListing
         {
-            if (front.Count == 1 && await TakeAsync(cancellation).ConfigureAwait(false) is { } held)
-                return held;
-            _changes.Watch(owner.Key);
-            // Each waiter waits only for the one before it, so a release wakes one process.
-            ReadOnlyMemory<byte> awaited = front.Count == 1 ? owner.Key : front[^2].Key.Memory;
-            await _changes.WaitAsync(awaited, onlyRemoval: true, cancellation).ConfigureAwait(false);
-            front = await KeepRemainingAsync(front, cancellation).ConfigureAwait(false);
-        }
-        return null;
+            Prefix = ValueCodec.Key(QueueOf(owner.Name)), After = after, Limit = count, KeysOnly = true,
+        };
+        KeyQueries queries = owner.Requests.Queries("lock_queue", cancellation);
+        return [.. (await queries.ListAsync(listing).ConfigureAwait(false)).Entries];
     }
 
-    private async Task<bool> EnqueueAsync(CancellationToken cancellation)
+    private async Task<KeyEntry?> ReadLatestAsync(CancellationToken cancellation) =>
+        (await ListAsync(after: default, count: 1, cancellation).ConfigureAwait(false)).FirstOrDefault();
+
+    // The nearest of the tickets whose turn comes first, beginning with the nearest. Null without a ticket of its own.
+    private async Task<List<KeyEntry>?> ReadAheadAsync(CancellationToken cancellation)
     {
-        if (!_mayHaveTicket)
+        if (_ticket is null)
+            return null;
+        // A name without its last letter sorts just before the name.
+        List<KeyEntry> tickets =
+            await ListAsync(_ticket.AsMemory(..^1), 1 + FrontPlaces, cancellation).ConfigureAwait(false);
+        return tickets is [var first, .. var ahead] && first.Key.Span.SequenceEqual(_ticket) ? ahead : null;
+    }
+
+    private Task WaitBehindAsync(List<KeyEntry> ahead, CancellationToken cancellation)
+    {
+        bool isAtFront = ahead.Count < FrontPlaces;
+        // At the front, each waiter waits only for the one before it, so a release wakes one process.
+        byte[] awaited = ahead.Count == 0 ? owner.Key : ahead[isAtFront ? 0 : ^1].Key.ToArray();
+        _changes.Watch(isAtFront ? owner.Key : awaited);
+        return _changes.WaitAsync(awaited, onlyRemoval: true, cancellation);
+    }
+
+    // A ticket that has expired is written again under its name, and so returns to its place.
+    private async Task<bool> EnqueueAsync(KeyEntry? latest, CancellationToken cancellation)
+    {
+        if (_ticket is null)
+        {
             owner.Logger.LockAwaited(owner.Name);
-        _mayHaveTicket = true;
+            _ticket = NameBehind(latest);
+        }
         _renewal ??= owner.Leases.CreateTimer(
             _ => _ = RenewTicketAsync(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         ScheduleRenewal();

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Chorus.Common.Client;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
@@ -54,14 +55,14 @@ public sealed class LockTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Waiters_in_a_long_queue_do_not_list_it_again_and_one_that_loses_its_ticket_goes_to_the_end()
+    public async Task Waiters_in_a_long_queue_read_only_a_few_tickets_and_one_that_loses_its_own_returns_to_its_place()
     {
         HeldLock held = await Job.AcquireAsync();
         var counted = new CountsQueries(_cluster.Client);
         DistributedLock job = new KeyValueStore(counted).Lock("job");
         List<Task<HeldLock>> waiters = [];
         List<string> tickets = [];
-        for (int i = 0; i < 8; i++)
+        for (int i = 0; i < 12; i++)
         {
             waiters.Add(job.AcquireAsync());
             await UntilWaitingAsync(i + 1);
@@ -69,8 +70,6 @@ public sealed class LockTests : IAsyncLifetime
         }
 
         await AdvanceUntilAsync(() => Task.FromResult(counted.Looks > 5 * waiters.Count), "all have looked again");
-        // Each has asked whether the queue is empty, and then for its place.
-        Assert.InRange(counted.Listings, 0, 2 * waiters.Count);
 
         foreach (int loser in (int[])[6, 1])
         {
@@ -78,13 +77,47 @@ public sealed class LockTests : IAsyncLifetime
             await AdvanceUntilAsync(
                 async () => await _store.ListKeysAsync("job/").CountAsync() == waiters.Count, "it waits again");
         }
-        foreach (int next in (int[])[0, 2, 3, 4, 5, 7, 6, 1])
+        foreach (int next in Enumerable.Range(0, waiters.Count))
         {
             await held.DisposeAsync();
             await AdvanceUntilAsync(() => Task.FromResult(waiters[next].IsCompleted), $"waiter {next} has the lock");
             held = await waiters[next];
         }
         await held.DisposeAsync();
+        Assert.InRange(counted.EntryCounts.Max(), 1, 5);
+    }
+
+    [Fact]
+    public async Task Waiters_that_arrive_together_all_get_the_lock_one_at_a_time()
+    {
+        HeldLock held = await Job.AcquireAsync();
+        List<Task<HeldLock>> waiters = [.. Enumerable.Range(0, 30).Select(_ => Task.Run(() => Job.AcquireAsync()))];
+        await UntilWaitingAsync(waiters.Count);
+
+        while (waiters.Count > 0)
+        {
+            await held.DisposeAsync();
+            Task<HeldLock> next = await Task.WhenAny(waiters).WaitAsync(Waiting.Patience);
+            waiters.Remove(next);
+            held = await next;
+            Assert.DoesNotContain(waiters, waiter => waiter.IsCompleted);
+        }
+        await held.DisposeAsync();
+    }
+
+    // A client of 0.11.0 names its ticket at random, and waits for all tickets that were written before its own.
+    [Fact]
+    public async Task A_waiter_does_not_wait_for_a_later_ticket_with_a_random_name()
+    {
+        HeldLock held = await Job.AcquireAsync();
+        Task<HeldLock> waiter = Job.AcquireAsync();
+        await UntilWaitingAsync(1);
+        await _store.SetAsync("job/waiting{job}/" + new string('f', 32), "other");
+
+        await held.DisposeAsync();
+
+        await using HeldLock next = await waiter.WaitAsync(Waiting.Patience);
+        Assert.True(next.Version.Value > held.Version.Value);
     }
 
     [Fact]
@@ -289,12 +322,11 @@ public sealed class LockTests : IAsyncLifetime
 
     private sealed class CountsQueries(ICommandClient client) : ICommandClient, IHasClientContext
     {
-        private int _listings;
         private int _looks;
 
         public ClientContext Context => ClientContext.Of(client);
 
-        public int Listings => Volatile.Read(ref _listings);
+        public ConcurrentQueue<int> EntryCounts { get; } = [];
 
         public int Looks => Volatile.Read(ref _looks);
 
@@ -302,12 +334,13 @@ public sealed class LockTests : IAsyncLifetime
             ReadOnlyMemory<byte> command, CancellationToken cancellation = default) =>
             client.WriteAsync(command, cancellation);
 
-        public ValueTask<ClientResult> ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation = default)
+        public async ValueTask<ClientResult> ReadAsync(
+            ReadOnlyMemory<byte> query, CancellationToken cancellation = default)
         {
-            if (KvCommandView.OperationOf(query.Span) == KvCommand.Types.Operation.List)
-                Interlocked.Increment(ref _listings);
+            ClientResult result = await client.ReadAsync(query, cancellation);
+            EntryCounts.Enqueue(KvEntries.Parser.ParseFrom(result.Payload.Span).Entries.Count);
             Interlocked.Increment(ref _looks);
-            return client.ReadAsync(query, cancellation);
+            return result;
         }
     }
 
