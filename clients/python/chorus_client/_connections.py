@@ -2,7 +2,6 @@
 
 import io
 import os
-import selectors
 import socket
 import ssl
 from collections import deque
@@ -22,6 +21,8 @@ POLL_SECONDS = 0.5
 
 CONNECT_SECONDS_MAX = 10
 PIECE_BYTES = 64 << 10
+
+NOTHING_ARRIVED = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 
 
 class Connections:
@@ -191,12 +192,15 @@ def read_arrived(sock: socket.socket) -> bytes:
     sock.settimeout(0)
     try:
         return sock.recv(PIECE_BYTES)
-    except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+    except NOTHING_ARRIVED:
         return b""
 
 
 def was_closed(idle: socket.socket) -> bool:
     """An idle connection has nothing to read but its end."""
-    with getattr(selectors, "PollSelector", selectors.SelectSelector)() as selector:
-        selector.register(idle, selectors.EVENT_READ)
-        return bool(selector.select(0))
+    idle.settimeout(0)
+    try:
+        idle.recv(1)
+    except OSError as error:
+        return not isinstance(error, NOTHING_ARRIVED)
+    return True

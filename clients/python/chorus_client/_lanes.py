@@ -116,7 +116,7 @@ class Lanes:
             batch.calls[call] = None
             if not batch.lane.is_running:
                 batch.lane.is_running = True
-                is_crowded = len(targets[self.target].lanes) > PROMPT_LANES
+                is_crowded = len(targets[self.target].lanes) + self.scope.has_lone_call > PROMPT_LANES
                 batch.lane.lingers = self._carrier.is_unordered and is_crowded and not batch.is_full
                 self._choose_sender(batch.lane)
             return call

@@ -57,6 +57,8 @@ class Scope:
         self.pool = Pool(runtime, self.lock, rotation, self.link)
         self.targets: dict[object, Target] = {}
         self.threads_in_lanes: set[int] = set()
+        # Whether a read or transaction is under way without a lane. It needs no lock: a second one does no harm.
+        self.has_lone_call = False
         self.lane_names = lane_names
         self.writes = PendingWrites(runtime)
         self.survey: Survey | None = None

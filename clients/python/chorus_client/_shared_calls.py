@@ -69,7 +69,17 @@ async def transact(servers: Servers, body: bytes, subject: str) -> None:
 
 async def share(servers: Servers, carrier: Carrier, call: SharedCall) -> Any:
     """Returns what the response to the call would have been if it had been alone."""
-    shard = servers.scope().pool.shards.shard_of(call.alone)
+    if not servers.runtime.can_queue():
+        return (await servers.send(call.alone)).json
+    scope = servers.scope()
+    # A lane would add a tenth to the time of a call that has nothing to share.
+    if not scope.targets and not scope.has_lone_call:
+        try:
+            scope.has_lone_call = True
+            return (await servers.send(call.alone)).json
+        finally:
+            scope.has_lone_call = False
+    shard = scope.pool.shards.shard_of(call.alone)
     outcome = await Lanes(servers, carrier, f"shard {shard}").add(call)
     if isinstance(outcome, Unfinished):
         return (await servers.resume(outcome.retries, outcome.deadline)).json
