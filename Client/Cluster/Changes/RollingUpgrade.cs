@@ -77,6 +77,13 @@ internal sealed class RollingUpgrade(Launcher launcher)
         return restarted;
     }
 
+    /// <summary>Moves the Logger that the others follow to the end: they must be upgraded before it.</summary>
+    public static IEnumerable<ServerProcess> WithUpstreamLast(ClusterPlan plan, IEnumerable<ServerProcess> processes)
+    {
+        string? upstream = FlagList.ValueOf(FlagList.ForLoggers(plan.Flags), "upstream");
+        return processes.OrderBy(process => process.IsLogger && process.Name == upstream);
+    }
+
     // The flag is meant for one start. At a later one, a clock with a wrong year would delete keys.
     private async Task DropTrustInClockAsync()
     {
@@ -216,8 +223,8 @@ internal sealed class RollingUpgrade(Launcher launcher)
                     throw ChorusException.Failed("bucket_refused", refusal, Cure);
             }
             index ??= status.CommitIndex;
-            ServerProcess? next = seen.Except(back).Select(one => one.Process).OrderBy(one => Rank(one, status))
-                .Cast<ServerProcess?>().FirstOrDefault();
+            ServerProcess? next = WithUpstreamLast(Plan, seen.Except(back).Select(one => one.Process))
+                .OrderBy(one => Rank(one, status)).Cast<ServerProcess?>().FirstOrDefault();
             IEnumerable<string> needed = status.Voters
                 .Union(back.Where(one => !one.Process.IsLogger).Select(one => Target.NameOf(one.Process)))
                 .Where(name => next is null || name != Target.NameOf(next.Value));

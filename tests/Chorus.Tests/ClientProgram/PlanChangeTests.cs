@@ -131,6 +131,20 @@ public sealed class PlanChangeTests
             "-keep 1G -bucket s3://a/b -logger-nice=5 -logger-keep=2G", string.Join(' ', upgrade.Apply(plan).Flags));
     }
 
+    [Theory]
+    [InlineData("-upstream log0", "log1 log2 log0")]
+    [InlineData("-logger-upstream=log1", "log0 log2 log1")]
+    [InlineData("-upstream node0", "log0 log1 log2")]
+    public void A_Logger_is_upgraded_before_its_upstream(string flags, string order)
+    {
+        ClusterPlan plan = Formed with { Flags = flags.Split(' ') };
+
+        IEnumerable<ServerProcess> loggers =
+            RollingUpgrade.WithUpstreamLast(plan, Enumerable.Range(0, 3).Select(ServerProcess.Logger));
+
+        Assert.Equal(order, string.Join(' ', loggers.Select(logger => logger.Name)));
+    }
+
     private static Observation NodeOf(int cluster, int node, params ServerProcess[] members)
     {
         var status = new Status { ClusterId = ByteString.CopyFrom([(byte)cluster, .. new byte[15]]) };
