@@ -42,6 +42,7 @@ internal sealed class GroupLauncher(Launcher launcher)
             continues && !replaces ? Plan : Before(group).WithNewGroup(nodes, hosts) with { HasGroupsFromBoot = false };
 
         Target.Validate(plan.WithLoggersApart());
+        PlanRules.CheckUnplannedPorts(plan, plan.Flags);
         Observation.RequireLeader(seen, 0, "the first group has no leader that could add another one");
         JsonArray? map = await MapAsync().ConfigureAwait(false);
         if (Lists(map, group) && (replaces || !continues))

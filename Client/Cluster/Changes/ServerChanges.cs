@@ -182,6 +182,7 @@ internal sealed class ServerChanges(Launcher launcher)
     {
         RequireNoGuests(server);
         ClusterPlan plan = await Target.PlaceAsync(Plan, server, host).ConfigureAwait(false);
+        PlanRules.CheckUnplannedPorts(plan, plan.Flags);
         Observation.RequireLeader(
             seen, server.Group, $"the cluster has no leader that could add {Target.NameOf(server)}");
         if (Plan.Find(server) is not null)

@@ -44,13 +44,7 @@ internal static class PlanRules
         Require(!FlagList.Has(flags, "kafka"), "-kafka cannot follow --", "Write -kafka 9092 before it");
         Refuse(flags, [.. SetForEachNode, .. SetForEachLogger.Select(OfLoggers)], "it is set for each node");
         Refuse(flags, [.. Exiting, .. Exiting.Select(OfLoggers)], "the servers would exit at once");
-        foreach (string port in UnplannedPorts.Where(name => FlagList.Has(flags, name)))
-        {
-            Require(
-                plan.Target != TargetKind.Local || plan.Nodes.Count() == 1,
-                $"-{port} would give all nodes on this machine the same port",
-                "Boot one node, put each on a machine of its own with -on, or start the nodes by hand");
-        }
+        CheckUnplannedPorts(plan, flags);
         string[] ofLoggers = FlagList.Dropped(flags, FlagList.ForNodes(flags));
         string cure = plan switch
         {
@@ -61,6 +55,18 @@ internal static class PlanRules
         Require(
             ofLoggers.Length == 0 || plan.Loggers.Any(),
             $"the cluster has no Logger of its own for these flags of Loggers: {string.Join(' ', ofLoggers)}", cure);
+    }
+
+    /// <summary>Refuses flags for ports that the tool does not choose, if several nodes would share them.</summary>
+    public static void CheckUnplannedPorts(ClusterPlan plan, IReadOnlyList<string> flags)
+    {
+        foreach (string port in UnplannedPorts.Where(name => FlagList.Has(flags, name)))
+        {
+            Require(
+                plan.Target != TargetKind.Local || plan.Nodes.Count() == 1,
+                $"-{port} would give all nodes on this machine the same port",
+                "Boot one node, put each on a machine of its own with -on, or start the nodes by hand");
+        }
     }
 
     /// <summary>Refuses Kafka ports at which tokens would travel in the clear.</summary>

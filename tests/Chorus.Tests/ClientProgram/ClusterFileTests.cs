@@ -188,6 +188,18 @@ public sealed class ClusterFileTests : IDisposable
     }
 
     [Theory]
+    [InlineData("launch 1")]
+    [InlineData("add-group")]
+    public void A_second_local_node_is_refused_if_it_would_share_the_port_for_memcached(string line)
+    {
+        ClusterPlan plan = new BootRequest(1).NewPlan() with { Flags = ["-memcached", ":11211"] };
+        File.WriteAllText(new ClusterFolder(_program.Folder).PathOf("plan"), PlanText.Of(plan));
+
+        Assert.Equal(2, _program.Run(["cluster", "-dir", ".", .. line.Split(' ')]));
+        Assert.Contains("the same port", _program.Error);
+    }
+
+    [Theory]
     [InlineData("upgrade -image next", "apply to Kubernetes only")]
     [InlineData("upgrade -- -keyring keys", "-insecure and -keyring cannot change")]
     [InlineData("upgrade -- -insecure -inmem", "a restart loses their data")]
