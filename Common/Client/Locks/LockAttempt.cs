@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Security.Cryptography;
 using Chorus.Common.Protocol;
 
@@ -12,6 +13,7 @@ namespace Chorus.Common.Client;
 internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
 {
     private const int TicketIdLength = 32;
+    private const int NumberDigits = 16;
     private const int SlowRenewalsMax = 10;
 
     // The waiters in the first places watch all keys of the lock, so that no turn has to wait for a new watch. Each
@@ -49,13 +51,14 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
             List<KeyEntry>? ahead = await ReadAheadAsync(cancellation).ConfigureAwait(false);
             KeyEntry? latest = ahead is null ? await ReadLatestAsync(cancellation).ConfigureAwait(false) : null;
             bool isNext = ahead is null ? latest is null : ahead.Count == 0;
-            if (isNext && await TakeAsync(cancellation).ConfigureAwait(false) is { } held)
+            // After an uncertain creation the key may be its own, and those ahead would wait until that expires.
+            if ((isNext || _mayHaveKey) && await TakeAsync(cancellation).ConfigureAwait(false) is { } held)
                 return held;
             if (ahead is not null)
                 await WaitBehindAsync(ahead, cancellation).ConfigureAwait(false);
             // If the ticket exists although the listing lacked it, the reads are stale, and need time.
             else if (!await EnqueueAsync(latest, cancellation).ConfigureAwait(false))
-                await _changes.WaitAsync(owner.Key, onlyRemoval: true, cancellation).ConfigureAwait(false);
+                await WaitBehindAsync([], cancellation).ConfigureAwait(false);
         }
     }
 
@@ -71,25 +74,32 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
             await owner.CleanUpAsync(new(_ticket, KvEdit.Delete)).ConfigureAwait(false);
     }
 
-    // The tag puts the tickets into the lock's slot, where one listing reads them and their versions can be compared.
+    // The tag puts the tickets into the lock's slot, where one listing reads them.
     private static string QueueOf(string name) => $"{name}/waiting{{{name}}}/";
+
+    // Clients of 0.11.0 name their tickets at random, and wait for all earlier ones. To wait for theirs could deadlock.
+    private static string NumberedOf(string name) => QueueOf(name) + "~";
 
     private bool IsOwn(KeyEntry key) => key.Flags == _mark && key.Value.Span.SequenceEqual(owner.Holder);
 
-    // The latest ticket was written after its own name was chosen, so a name made of its version sorts before all.
-    // The tilde puts it after any ticket with a random name, whose waiter may in turn wait for this one.
+    // A ticket's id is a number that counts down, and random digits that order those who have seen the same ticket.
     private byte[] NameBehind(KeyEntry? latest)
     {
-        string position = $"~{~(latest?.Version ?? 0):x16}";
-        string random = RandomNumberGenerator.GetHexString(TicketIdLength - position.Length, lowercase: true);
-        return ValueCodec.Key(QueueOf(owner.Name) + position + random);
+        string prefix = NumberedOf(owner.Name);
+        ReadOnlySpan<byte> id = latest is null ? [] : latest.Key.Span[ValueCodec.Key(prefix).Length..];
+        ulong number = id.Length > NumberDigits
+            && ulong.TryParse(id[..NumberDigits], NumberStyles.HexNumber, CultureInfo.InvariantCulture, out ulong seen)
+            ? seen - 1
+            : ulong.MaxValue;
+        string random = RandomNumberGenerator.GetHexString(TicketIdLength - NumberDigits - 1, lowercase: true);
+        return ValueCodec.Key($"{prefix}{number:x16}{random}");
     }
 
     private async Task<List<KeyEntry>> ListAsync(ReadOnlyMemory<byte> after, int count, CancellationToken cancellation)
     {
         var listing = new KeyListing
         {
-            Prefix = ValueCodec.Key(QueueOf(owner.Name)), After = after, Limit = count, KeysOnly = true,
+            Prefix = ValueCodec.Key(NumberedOf(owner.Name)), After = after, Limit = count, KeysOnly = true,
         };
         KeyQueries queries = owner.Requests.Queries("lock_queue", cancellation);
         return [.. (await queries.ListAsync(listing).ConfigureAwait(false)).Entries];

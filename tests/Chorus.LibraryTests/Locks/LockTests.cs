@@ -121,6 +121,35 @@ public sealed class LockTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_waiter_whose_listing_lags_behind_its_ticket_is_still_woken_by_the_release()
+    {
+        HeldLock held = await Job.AcquireAsync();
+        var stale = new RepeatsFirstRead(_cluster.Client, until: 3);
+        Task<HeldLock> waiter = new KeyValueStore(stale).Lock("job", TimeSpan.FromHours(1)).AcquireAsync();
+        await UntilWaitingAsync(1);
+        await AdvanceUntilAsync(() => Task.FromResult(stale.Reads >= 3), "it has missed its own ticket");
+
+        await held.DisposeAsync();
+
+        await using HeldLock next = await waiter.WaitAsync(Waiting.Patience);
+        Assert.True(next.Version.Value > held.Version.Value);
+    }
+
+    [Fact]
+    public async Task A_waiter_that_may_have_made_the_key_does_not_queue_behind_it()
+    {
+        var lossy = new LosesFirstResponse(_cluster.Client)
+        {
+            Meanwhile = () => _store.SetAsync("job/waiting{job}/~" + new string('f', 31), "another waiter").AsTask(),
+        };
+        DistributedLock job = new KeyValueStore(lossy).Lock("job", TimeSpan.FromHours(1));
+
+        await using HeldLock held = await job.AcquireAsync().WaitAsync(Waiting.Patience);
+
+        Assert.Equal(held.Version, (await _store.GetVersionedAsync<string>("job"))!.Version);
+    }
+
+    [Fact]
     public async Task A_lock_is_renewed_over_a_fail_over_and_keeps_its_token()
     {
         await using HeldLock held = await _store.Lock("job", TimeSpan.FromSeconds(5)).AcquireAsync();
@@ -350,14 +379,46 @@ public sealed class LockTests : IAsyncLifetime
 
         public ClientContext Context => ClientContext.Of(client);
 
+        public Func<Task> Meanwhile { get; init; } = () => Task.CompletedTask;
+
         public async ValueTask<ClientResult> WriteAsync(
-            ReadOnlyMemory<byte> command, CancellationToken cancellation = default) =>
-            await client.WriteAsync(command, cancellation) is var result && _writes++ > 0
-                ? result
-                : new ClientResult(Code.OutcomeUnknown, default, 0, "lost", "");
+            ReadOnlyMemory<byte> command, CancellationToken cancellation = default)
+        {
+            ClientResult result = await client.WriteAsync(command, cancellation);
+            if (_writes++ > 0)
+                return result;
+            await Meanwhile();
+            return new ClientResult(Code.OutcomeUnknown, default, 0, "lost", "");
+        }
 
         public ValueTask<ClientResult> ReadAsync(
             ReadOnlyMemory<byte> query, CancellationToken cancellation = default) =>
             client.ReadAsync(query, cancellation);
+    }
+
+    private sealed class RepeatsFirstRead(ICommandClient client, int until)
+        : ICommandClient, IHasClientContext, ILockHost
+    {
+        private ClientResult? _first;
+        private int _reads;
+
+        public ClientContext Context => ClientContext.Of(client);
+
+        public int Reads => Volatile.Read(ref _reads);
+
+        public IDisposable? Watch(string name, byte[] prefix, Action<KeyChange?> changed) =>
+            LockHost.Of(client).Watch(name, prefix, changed);
+
+        public ValueTask<ClientResult> WriteAsync(
+            ReadOnlyMemory<byte> command, CancellationToken cancellation = default) =>
+            client.WriteAsync(command, cancellation);
+
+        public async ValueTask<ClientResult> ReadAsync(
+            ReadOnlyMemory<byte> query, CancellationToken cancellation = default)
+        {
+            ClientResult result = await client.ReadAsync(query, cancellation);
+            _first ??= result;
+            return Interlocked.Increment(ref _reads) <= until ? _first.Value : result;
+        }
     }
 }
