@@ -52,7 +52,7 @@ class Lanes:
 
     async def add(self, item: Item) -> Any:
         """Returns the result of the item."""
-        runtime, threads = self.servers.runtime, self.scope.threads_in_lanes
+        runtime, threads = self.servers.runtime, self.scope.threads_in_calls
         if runtime.is_async:
             outcome = await self._join(item)
         # A finalizer that publishes would wait for the call that it has interrupted.

@@ -56,7 +56,7 @@ class Scope:
         self.link = Link(runtime, clock)
         self.pool = Pool(runtime, self.lock, rotation, self.link)
         self.targets: dict[object, Target] = {}
-        self.threads_in_lanes: set[int] = set()
+        self.threads_in_calls: set[int] = set()
         # Whether a read or transaction is under way without a lane. It needs no lock: a second one does no harm.
         self.has_lone_call = False
         self.lane_names = lane_names

@@ -576,6 +576,21 @@ class ClientTests(unittest.TestCase):
             pool.submit(self.chorus.publish, self.name, "outer").result()
         self.assertEqual(self.values(), 2 * ["inner", "outer"])
 
+    def test_a_finalizer_within_a_lone_call_waits_for_no_lane(self):
+        attempt = Servers.attempt
+
+        async def interrupted(servers, url, request, deadline):
+            if request.path.startswith("/keys"):
+                self.chorus.publish(self.name, "inner")
+            return await attempt(servers, url, request, deadline)
+
+        self.chorus.create_topic(self.name)
+        self.use(patch.object(Servers, "attempt", interrupted))
+        self.use(patch("chorus_client._lanes.Lanes._join", side_effect=AssertionError("it has joined a lane")))
+        with ThreadPoolExecutor() as pool:
+            self.assertIsNone(pool.submit(self.chorus.get, self.name).result())
+        self.assertEqual(self.values(), ["inner"])
+
     def test_a_child_process_does_not_wait_for_the_batches_of_its_parent(self):
         attempt, under_way, forked = Servers.attempt, threading.Event(), threading.Event()
 
