@@ -169,6 +169,8 @@ internal sealed class SimulatedRun
                 Serve(node);
         }
         Await("everybody converges again", ConvergenceMicros, HasConverged);
+        // A question about the past waits for the outcome of the last command, which follows it by some milliseconds.
+        Await("the log has all outcomes", ConvergenceMicros, () => HasConverged() && HasAllOutcomes());
         CompareStates();
         _context.History.CheckLinearizable();
         Past.PastAudit.Run(_cluster);
@@ -225,6 +227,12 @@ internal sealed class SimulatedRun
                 return false;
         }
         return _cluster.Observers.All(observer => observer.Reached == committed);
+    }
+
+    private bool HasAllOutcomes()
+    {
+        var leader = _cluster.Leader!.Process!.Replica;
+        return leader.Context.Outcomes.IsTold(leader.AppliedIndex);
     }
 
     // That the read finds the write is for the history to say: an earlier write of unknown outcome may still arrive
