@@ -205,8 +205,26 @@ public sealed class TransactionStateTests
             TransactionViews.List(table, prefix, new() { WithIdle = true, After = after });
     }
 
-    private static ByteString Two() =>
-        new TopicMessages { Messages = { new TopicMessage(), new TopicMessage() } }.ToByteString();
+    // No cluster writes at version 7 any more, but its log must still replay to the same state.
+    [Fact]
+    public void Only_before_version_8_is_a_transaction_limited_to_64_MiB()
+    {
+        Take(Kind.Begin);
+        for (uint batch = 0; batch < 127; batch++)
+            Assert.Equal(Verdict.Ok, Stage(2 * batch, valueBytes: 512 << 10).Verdict);
+
+        Assert.Equal(Verdict.TooLarge, Stage(254, valueBytes: 512 << 10).Verdict);
+        SwitchToVersion8();
+        Take(Kind.Abort, Kind.Begin);
+
+        for (uint batch = 0; batch < 130; batch++)
+            Assert.Equal(Verdict.Ok, Stage(2 * batch, resumes: batch == 0, valueBytes: 512 << 10).Verdict);
+    }
+
+    private static ByteString Two(int valueBytes = 0) => new TopicMessages
+    {
+        Messages = { new TopicMessage { Value = ByteString.CopyFrom(new byte[valueBytes]) }, new TopicMessage() },
+    }.ToByteString();
 
     private void SwitchToVersion8() => Apply(CommandVersions.Enable(CommandVersions.LargeTransactions));
 
@@ -230,13 +248,13 @@ public sealed class TransactionStateTests
         return Write(new() { Kind = Kind.Offsets, Offsets = offsets });
     }
 
-    private TransactionReply Stage(uint sequence, bool resumes = false, uint fingerprint = 0)
+    private TransactionReply Stage(uint sequence, bool resumes = false, uint fingerprint = 0, int valueBytes = 0)
     {
         var step = new TopicStep
         {
             Kind = TopicStep.Types.Kind.Stage,
             Topic = "t",
-            Messages = Two(),
+            Messages = Two(valueBytes),
             Batches = { new KafkaBatch { Producer = _producer.Id, Sequence = sequence, Count = 2 } },
             Stage = new StageTarget { TransactionalId = "id", Index = Info.SequencesIndex, Resumes = resumes },
         };

@@ -184,7 +184,6 @@ internal enum Situation : byte
     StagedBatchRepeated,
     ForgottenSequenceResumed,
     CompressedBatchStaged,
-    TransactionTooLarge,
     TransactionHasTooManyBatches,
     DifferentRepeatRefused,
     AbortKeptOffsetsIndex,

@@ -134,10 +134,9 @@ internal sealed class TransactionLedger : IMessageSink
     {
         ModelBatch batch = BatchOf(step.Messages.Memory);
         ulong files = State.Find(step.Topic)!.Files;
-        _world.Seen.NoteIf(reply.Verdict == Verdict.TooLarge, Situation.TransactionTooLarge);
         _world.Seen.NoteIf(reply.Verdict == Verdict.TooManyBatches, Situation.TransactionHasTooManyBatches);
         _world.Seen.NoteIf(reply.Verdict == Verdict.RepeatDiffers, Situation.DifferentRepeatRefused);
-        bool isRefused = reply.Verdict is Verdict.TooLarge or Verdict.TooManyBatches or Verdict.RepeatDiffers;
+        bool isRefused = reply.Verdict is Verdict.TooManyBatches or Verdict.RepeatDiffers;
         if (isRefused && batch.StagedIn == files && !batch.Transaction.IsCommitted)
             throw new Violation("a repeat is not refused", $"a batch of {batch.Transaction} is");
         if (reply.Verdict != Verdict.Ok)
