@@ -230,7 +230,11 @@ def bucket_key_breaks(_):
     run("grep half-a-key prod/logger.env", code=1)
 
     write_bucket_key("another-secret")
+    since = on(1, "date +@%s")
     guide("upgrade -dir prod -logger-env")
+    for number in (1, 2, 3):
+        journal = on(number, f"journalctl --since {since} --unit 'chorus*'", "Deactivated successfully")
+        expect("Main process exited" not in journal, f"the servers of host{number} stop with exit code 0")
     await_in_prometheus("chorus_bucket_impaired == 0")
 
 
