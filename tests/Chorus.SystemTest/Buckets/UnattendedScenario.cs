@@ -121,11 +121,14 @@ internal sealed class UnattendedScenario(Run run, World world) : IDisposable
         ulong commit = (await Kv.LeaderStatusAsync()).CommitIndex;
         await run.UntilClearAsync(
             $"the Logger claims index {commit}", async () => await ClaimAsync() >= commit ? null : _logger.Tail());
-        await run.UntilClearAsync("status -check passes", async () =>
-        {
-            Output output = await world.Programs.TryAsync("Client", "status", "-check", "-servers", Kv.Servers);
-            return output.ExitCode == 0 ? null : output.Errors;
-        });
+        await run.UntilClearAsync("status -check passes", CheckStatusAsync);
+    }
+
+    // Null if the check passes.
+    private async Task<string?> CheckStatusAsync()
+    {
+        Output output = await world.Programs.TryAsync("Client", "status", "-check", "-servers", Kv.Servers);
+        return output.ExitCode == 0 ? null : output.Errors;
     }
 
     private Task AuditedAsync()
@@ -151,6 +154,9 @@ internal sealed class UnattendedScenario(Run run, World world) : IDisposable
             node.Start();
         }
         StartLogger();
+        await run.UntilAsync(
+            "status -check reports the gap", async () => (await CheckStatusAsync())?.Contains("accept-gap") == true);
+        await Kv.ClientAsync("members", "accept-gap", "log");
         run.Count("absences");
     }
 
