@@ -47,7 +47,8 @@ internal sealed class WatchRun(IShardNetwork network, WatchRequest request, Watc
         }
         else
         {
-            if (replica.IsSharded)
+            // After a restart, a replica does not know that it is sharded until it has applied its log.
+            if (replica.IsSharded || after?.Others is not null)
                 store = await ShardedStore.FindAsync(network, stop).ConfigureAwait(false);
             output.Cursor = after ?? new FeedCursor(store?.Id ?? _clusterId, new LogIndex(from - 1), 0);
             if (store?.Objection(output.Cursor) is { } objection)

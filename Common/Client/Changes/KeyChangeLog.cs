@@ -144,7 +144,7 @@ public sealed class KeyChangeLog
     /// <exception cref="ChorusClientException">The cluster, or one of its groups, does not answer.</exception>
     public async Task<FeedCursor> ReadEndAsync(CancellationToken cancellation = default)
     {
-        if (await FindAllAsync(cancellation).ConfigureAwait(false) is not [var cluster])
+        if (await FindAllAsync([], cancellation).ConfigureAwait(false) is not [var cluster])
             throw new InvalidOperationException("each cluster has an end of its own: name one cluster or store");
         if (cluster.Store is { } known)
             return known.End;
@@ -164,7 +164,7 @@ public sealed class KeyChangeLog
     /// <exception cref="IOException">No member has a snapshot now, or the disk for temporary files failed.</exception>
     public async Task<KeySnapshot> ReadStateAsync(HistoryGapException gap, CancellationToken cancellation = default)
     {
-        Cluster[] clusters = await FindAllAsync(cancellation).ConfigureAwait(false);
+        Cluster[] clusters = await FindAllAsync([], cancellation).ConfigureAwait(false);
         Cluster cluster = clusters.FirstOrDefault(cluster => cluster.Has(gap.ClusterId))
             ?? throw new WrongClusterException(gap.ClusterId);
         if (cluster.Store is not null)
@@ -180,7 +180,7 @@ public sealed class KeyChangeLog
     private async IAsyncEnumerable<KeyChange> ReadAsync(
         FeedCursor[] cursors, LogIndex from, [EnumeratorCancellation] CancellationToken cancellation)
     {
-        Cluster[] clusters = await FindAllAsync(cancellation).ConfigureAwait(false);
+        Cluster[] clusters = await FindAllAsync(cursors, cancellation).ConfigureAwait(false);
         foreach (FeedCursor cursor in cursors)
         {
             Cluster cluster = clusters.FirstOrDefault(cluster => cluster.Has(cursor.ClusterId))
@@ -219,15 +219,15 @@ public sealed class KeyChangeLog
     }
 
     // One that is named twice is read once.
-    private async Task<Cluster[]> FindAllAsync(CancellationToken cancellation)
+    private async Task<Cluster[]> FindAllAsync(FeedCursor[] cursors, CancellationToken cancellation)
     {
-        Cluster[] found = await Task.WhenAll(_clusters.Select(servers => FindAsync(servers, cancellation)))
+        Cluster[] found = await Task.WhenAll(_clusters.Select(servers => FindAsync(servers, cursors, cancellation)))
             .ConfigureAwait(false);
         return [.. found.DistinctBy(cluster => cluster.Id)];
     }
 
     // The servers know where each member publishes its log, and to which cluster it belongs.
-    private async Task<Cluster> FindAsync(ServerList list, CancellationToken cancellation)
+    private async Task<Cluster> FindAsync(ServerList list, FeedCursor[] cursors, CancellationToken cancellation)
     {
         var options = new ChorusClientOptions
         {
@@ -261,7 +261,9 @@ public sealed class KeyChangeLog
                     throw new ArgumentException(
                         $"{servers} belong to different clusters: list servers of one cluster only");
                 list.Learn(found[0]);
-                if (!found.Any(status => status.IsSharded))
+                bool isSharded = found.Any(status => status.IsSharded);
+                // After a restart, a replica does not know that it is sharded until it has applied its log.
+                if (!isSharded && !cursors.Any(cursor => cursor.Others is not null && cursor.In(id) is not null))
                     return new Cluster(id, servers, SourcesOf(found));
                 try
                 {
@@ -270,6 +272,8 @@ public sealed class KeyChangeLog
                     IShardNetwork groups = (wider ?? client).Routed.Groups;
                     if (await ShardedStore.FindAsync(groups, cancellation).ConfigureAwait(false) is { } store)
                         return new Cluster(store.Id, servers, ShardedStore.SourcesOf(store.Layout.Home), store);
+                    if (!isSharded)
+                        return new Cluster(id, servers, SourcesOf(found));
                 }
                 catch (ChorusClientException error)
                 {
