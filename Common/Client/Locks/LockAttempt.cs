@@ -39,7 +39,7 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
 
     /// <summary>Takes the lock if it is free and nobody waits.</summary>
     public async Task<HeldLock?> TryAsync(CancellationToken cancellation) =>
-        await ReadLatestAsync(cancellation).ConfigureAwait(false) is null
+        await ListAsync(QueueOf(owner.Name), after: default, count: 1, cancellation).ConfigureAwait(false) is []
             ? await TakeAsync(cancellation).ConfigureAwait(false)
             : null;
 
@@ -95,18 +95,17 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
         return ValueCodec.Key($"{prefix}{number:x16}{random}");
     }
 
-    private async Task<List<KeyEntry>> ListAsync(ReadOnlyMemory<byte> after, int count, CancellationToken cancellation)
+    private async Task<List<KeyEntry>> ListAsync(
+        string prefix, ReadOnlyMemory<byte> after, int count, CancellationToken cancellation)
     {
-        var listing = new KeyListing
-        {
-            Prefix = ValueCodec.Key(NumberedOf(owner.Name)), After = after, Limit = count, KeysOnly = true,
-        };
+        var listing = new KeyListing { Prefix = ValueCodec.Key(prefix), After = after, Limit = count, KeysOnly = true };
         KeyQueries queries = owner.Requests.Queries("lock_queue", cancellation);
         return [.. (await queries.ListAsync(listing).ConfigureAwait(false)).Entries];
     }
 
     private async Task<KeyEntry?> ReadLatestAsync(CancellationToken cancellation) =>
-        (await ListAsync(after: default, count: 1, cancellation).ConfigureAwait(false)).FirstOrDefault();
+        (await ListAsync(NumberedOf(owner.Name), after: default, count: 1, cancellation).ConfigureAwait(false))
+        .FirstOrDefault();
 
     // The nearest of the tickets whose turn comes first, beginning with the nearest. Null without a ticket of its own.
     private async Task<List<KeyEntry>?> ReadAheadAsync(CancellationToken cancellation)
@@ -114,8 +113,8 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
         if (_ticket is null)
             return null;
         // A name without its last letter sorts just before the name.
-        List<KeyEntry> tickets =
-            await ListAsync(_ticket.AsMemory(..^1), 1 + FrontPlaces, cancellation).ConfigureAwait(false);
+        List<KeyEntry> tickets = await ListAsync(
+            NumberedOf(owner.Name), _ticket.AsMemory(..^1), 1 + FrontPlaces, cancellation).ConfigureAwait(false);
         return tickets is [var first, .. var ahead] && first.Key.Span.SequenceEqual(_ticket) ? ahead : null;
     }
 

@@ -116,8 +116,8 @@ public sealed class LockTests : IAsyncLifetime
 
         await held.DisposeAsync();
 
-        await using HeldLock next = await waiter.WaitAsync(Waiting.Patience);
-        Assert.True(next.Version.Value > held.Version.Value);
+        await (await waiter.WaitAsync(Waiting.Patience)).DisposeAsync();
+        Assert.Null(await Job.TryAcquireAsync());
     }
 
     [Fact]
