@@ -4,6 +4,7 @@ import math
 import os
 import random
 import ssl
+import threading
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from http.client import BadStatusLine, HTTPException, RemoteDisconnected, UnknownProtocol
@@ -265,9 +266,23 @@ class Servers:
         self, request: Request, deadline: RequestDeadline, retries: Retries | None
     ) -> Reply | None:
         """Returns None if the time is over before it has its turn."""
+        scope, thread = self.scope(), threading.get_ident()
+        # A finalizer may interrupt this thread while it has the lock of the pool, and must then stay out of the lanes.
+        is_outermost = not self.runtime.is_async and thread not in scope.threads_in_calls
+        try:
+            if is_outermost:
+                scope.threads_in_calls.add(thread)
+            return await self._attempt_in_turn(scope, request, deadline, retries)
+        finally:
+            if is_outermost:
+                scope.threads_in_calls.discard(thread)
+
+    async def _attempt_in_turn(
+        self, scope: Scope, request: Request, deadline: RequestDeadline, retries: Retries | None
+    ) -> Reply | None:
         if not await self.compare_clusters(deadline.left()):
             return None
-        scope, turn = self.scope(), None
+        turn = None
         need = need_of(request, deadline, retries)
         if self.runtime.can_queue():
             turn = await scope.pool.acquire(need, self._ask_for_slots)

@@ -1,7 +1,6 @@
 """Lets concurrent reads of keys, and concurrent transactions, share requests. See docs/design/http-clients.md."""
 
 import copy
-import threading
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -72,16 +71,14 @@ async def share(servers: Servers, carrier: Carrier, call: SharedCall) -> Any:
     """Returns what the response to the call would have been if it had been alone."""
     if not servers.runtime.can_queue():
         return (await servers.send(call.alone)).json
-    scope, thread = servers.scope(), threading.get_ident()
+    scope = servers.scope()
     # A lane would add a tenth to the time of a call that has nothing to share.
-    if not scope.targets and not scope.has_lone_call and thread not in scope.threads_in_calls:
+    if not scope.targets and not scope.has_lone_call:
         try:
             scope.has_lone_call = True
-            scope.threads_in_calls.add(thread)
             return (await servers.send(call.alone)).json
         finally:
             scope.has_lone_call = False
-            scope.threads_in_calls.discard(thread)
     shard = scope.pool.shards.shard_of(call.alone)
     outcome = await Lanes(servers, carrier, f"shard {shard}").add(call)
     if isinstance(outcome, Unfinished):

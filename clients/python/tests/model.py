@@ -226,6 +226,7 @@ class World(TaskRuntime):
             "_clock.time": SimpleNamespace(time=lambda: self.now + self.slept + self.stepped, monotonic=loop.time),
             "_lanes.threading": threads,
             "_scope.threading": threads,
+            "_servers.threading": threads,
             "_scope.os.getpid": lambda: self.process,
             "_runtime.random": self.random,
             "_rotation.random": self.random,
