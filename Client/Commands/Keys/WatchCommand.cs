@@ -115,7 +115,7 @@ internal sealed class WatchCommand
             // An empty result must not pass for a quiet log.
             return output.Outage is { } outage && !stop.IsCancellationRequested ? throw outage : ExitCodes.Ok;
         }
-        catch (Exception error) when (Explain(error, replica.IsSharded) is { } known)
+        catch (Exception error) when (Explain(error, run.IsSharded) is { } known)
         {
             return answer.Fail(known);
         }

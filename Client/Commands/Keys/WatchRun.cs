@@ -28,6 +28,9 @@ internal sealed class WatchRun(IShardNetwork network, WatchRequest request, Watc
     /// <summary>Whether the cluster had a leader a moment ago.</summary>
     public required bool HasLeader { get; init; }
 
+    /// <summary>Whether the store is sharded, as far as that is known yet.</summary>
+    public bool IsSharded { get; private set; } = replica.IsSharded;
+
     private bool MayReadLog => replica.LogRefusal.Length == 0;
 
     private bool WantsMore => _printed < request.Count;
@@ -43,13 +46,14 @@ internal sealed class WatchRun(IShardNetwork network, WatchRequest request, Watc
         if (beginsNow)
         {
             (output.Cursor, store) = await _changes.FindEndAsync(_clusterId, stop).ConfigureAwait(false);
+            IsSharded |= store is not null;
             output.NoteStart();
         }
         else
         {
-            // After a restart, a replica does not know that it is sharded until it has applied its log.
-            if (replica.IsSharded || after?.Others is not null)
+            if (replica.MayBeSharded || after?.Others is not null)
                 store = await ShardedStore.FindAsync(network, stop).ConfigureAwait(false);
+            IsSharded |= store is not null;
             output.Cursor = after ?? new FeedCursor(store?.Id ?? _clusterId, new LogIndex(from - 1), 0);
             if (store?.Objection(output.Cursor) is { } objection)
                 throw objection;

@@ -251,6 +251,10 @@ public sealed class KeyChangeLog
             ];
             if (Array.Find(found, status => status.LogRefusal.Length > 0) is { } refused)
                 throw new ChangesUnavailableException(refused.LogRefusal, LogRefusalCure);
+            bool isSharded = found.Any(status => status.IsSharded);
+            // A replica that does not know its store yet would look like one of another cluster.
+            if (isSharded)
+                found = Array.FindAll(found, status => status.IsSharded || !status.MayBeSharded);
             ChangesUnavailableException? outage = null;
             if (found.Length > 0)
             {
@@ -261,9 +265,8 @@ public sealed class KeyChangeLog
                     throw new ArgumentException(
                         $"{servers} belong to different clusters: list servers of one cluster only");
                 list.Learn(found[0]);
-                bool isSharded = found.Any(status => status.IsSharded);
-                // After a restart, a replica does not know that it is sharded until it has applied its log.
-                if (!isSharded && !cursors.Any(cursor => cursor.Others is not null && cursor.In(id) is not null))
+                if (!isSharded && !found.All(status => status.MayBeSharded)
+                    && !cursors.Any(cursor => cursor.Others is not null && cursor.In(id) is not null))
                     return new Cluster(id, servers, SourcesOf(found));
                 try
                 {

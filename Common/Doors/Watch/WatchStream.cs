@@ -61,7 +61,7 @@ internal sealed class WatchStream(
     // Before the first byte: a client that sees the stream open misses no later change, also after a break.
     private async Task<FeedCursor> FindStartAsync(FeedCursor? from)
     {
-        if (from is null or { Others: not null } || Status.IsSharded)
+        if (from is null or { Others: not null } || Status.MayBeSharded)
             await SurveyAsync().ConfigureAwait(false);
         if (_sharded is { } sharded)
             return await FindStartAsync(from, sharded).ConfigureAwait(false);

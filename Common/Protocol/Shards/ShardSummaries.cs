@@ -16,6 +16,12 @@ internal static class ShardSummaries
     {
         /// <summary>Whether the replica's cluster is a group of a sharded store.</summary>
         public bool IsSharded => !status.Shards.IsEmpty;
+
+        /// <summary>
+        /// Whether it is sharded, or only the leader can rule that out: after a restart, a replica knows of its shards
+        /// only when it has applied its log.
+        /// </summary>
+        public bool MayBeSharded => status.IsSharded || status.AppliedIndex < status.LastIndex;
     }
 
     /// <summary>The summary; null unless the replica belongs to a sharded store.</summary>

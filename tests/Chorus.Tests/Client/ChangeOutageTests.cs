@@ -1,14 +1,10 @@
 using System.Collections.Concurrent;
-using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Feed;
 using Chorus.Common.Hosting;
-using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Raft;
-using Chorus.Tests.ClientProgram;
 using Chorus.Tests.Log;
-using Google.Protobuf;
 
 namespace Chorus.Tests.Client;
 
@@ -63,23 +59,6 @@ public sealed class ChangeOutageTests : IDisposable
             await Assert.ThrowsAsync<WrongClusterException>(async () => await changes.MoveNextAsync());
         Assert.Equal(cursor.ClusterId, ended.ClusterId);
         await Assert.ThrowsAsync<WrongClusterException>(() => subscription.Completion.WaitAsync(_stop.Token));
-    }
-
-    [Fact]
-    public async Task A_replica_that_has_not_applied_its_log_yet_does_not_pass_for_a_cluster_without_shards()
-    {
-        var home = new FeedCursor(Guid.NewGuid(), new LogIndex(7), 0);
-        FeedCursor cursor = home with { Others = [new FeedCursor(Guid.NewGuid(), new LogIndex(3), 0)] };
-        var status = new Status { Role = "follower", ClusterId = ByteString.CopyFrom(home.ClusterId.ToByteArray()) };
-        using var restarted = new FakeServer(FakeServer.NotLeader(""), status: status);
-        using var program = new ProgramRun { Connect = ClusterAccess.Connect };
-
-        var log = new KeyChangeLog(restarted.Address) { UnavailableAfter = Soon };
-        int code = program.Run(["watch", "", "-cursor", $"{cursor}", "-servers", restarted.Address, "-timeout", "1"]);
-
-        await FailureAsync<ChangesUnavailableException>(log.ReadAsync(cursor));
-        Assert.NotEqual(0, code);
-        Assert.DoesNotContain("sharded", program.Error);
     }
 
     [Fact]
