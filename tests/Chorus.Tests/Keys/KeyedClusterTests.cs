@@ -79,7 +79,7 @@ public sealed class KeyedClusterTests : IDisposable
         await Waiting.UntilAsync(() => ConnectsAsync("client"), "the node to start");
         await using KvClient client = Client("client", seconds: 4);
         using var load = new CancellationTokenSource();
-        Task<int> writes = WriteAsync(client, load.Token);
+        Task writes = WriteAsync(client, load.Token);
         using var before = new ZmqContext(_keys.Open("client"));
         // As Client access rotate does it; then the old key goes.
         File.Move(_keys.TrustedFile("client"), _keys.TrustedFile("client.old"));
@@ -90,7 +90,7 @@ public sealed class KeyedClusterTests : IDisposable
             () => Greet(before, _node.Client) == SocketEventKind.HandshakeFailedAuthentication,
             "the old key to be refused");
         load.Cancel();
-        Assert.True(await writes > 10);
+        await writes;
 
         File.Delete(_keys.TrustedFile("client"));
         ClientResult refused = default;
@@ -109,16 +109,14 @@ public sealed class KeyedClusterTests : IDisposable
         return happened.Kind;
     }
 
-    private static async Task<int> WriteAsync(KvClient client, CancellationToken stop)
+    // It goes on for ten writes after it is stopped, so that some follow the last change also on a slow machine.
+    private static async Task WriteAsync(KvClient client, CancellationToken stop)
     {
-        int written = 0;
-        while (!stop.IsCancellationRequested)
+        for (int left = 10; left > 0; left -= stop.IsCancellationRequested ? 1 : 0)
         {
             ClientResult result = await client.SetAsync("key", "value");
             Assert.True(result.IsSuccess, result.Message);
-            written++;
         }
-        return written;
     }
 
     private async Task<bool> ConnectsAsync(string name)
