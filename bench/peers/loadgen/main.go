@@ -92,7 +92,8 @@ func main() {
 		log.Fatal("-c, -conns and -keys must be at least 1")
 	}
 
-	work := &load{value: bytes.Repeat([]byte{'v'}, *size)}
+	// Client bench uses the same keys, and overwrites only values that consist of its own filler.
+	work := &load{value: bytes.Repeat([]byte{'@'}, *size)}
 	for i := range *keys {
 		work.keys = append(work.keys, fmt.Appendf(nil, "key%07d", i))
 	}
