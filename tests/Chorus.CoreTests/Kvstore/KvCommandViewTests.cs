@@ -112,7 +112,8 @@ public sealed class KvCommandViewTests
     }
 
     // The operations of sharding and of topics have readers of their own.
-    private static bool HasKey(Operation operation) => operation < Operation.ShardChange;
+    private static bool HasKey(Operation operation) =>
+        operation is < Operation.ShardChange or Operation.Changes or Operation.Past;
 
     private static bool Compare(byte[] bytes)
     {
@@ -126,7 +127,7 @@ public sealed class KvCommandViewTests
         {
         }
         bool known = expected is not null && Enum.IsDefined(expected.Operation) && HasKey(expected.Operation)
-            && (!expected.Key.IsEmpty || expected.Operation == Operation.List)
+            && (!expected.Key.IsEmpty || expected.Operation is Operation.List or Operation.Changes or Operation.Past)
             && (expected.Operation != Operation.Edit || KvEditView.IsSound(bytes));
         if (known != read && !HasOverlongNumber(bytes))
             Assert.Fail(Convert.ToHexString(bytes));
