@@ -86,10 +86,10 @@ start_clusters() {
   local i c
   for ((i = 0; i < replica_count * cluster_count; i++)); do
     start_replica "$i"
-    wait_for 20 answers "$i" || die 1 "node$i does not answer"
+    wait_for 120 answers "$i" || die 1 "node$i does not answer"
   done
   for ((c = 0; c < cluster_count; c++)); do
-    wait_for 20 all_voters "$c" || die 1 "the replicas of cluster $c did not become $replica_count voters"
+    wait_for 120 all_voters "$c" || die 1 "the replicas of cluster $c did not become $replica_count voters"
   done
 }
 
@@ -142,7 +142,9 @@ field() { printf '%s' "$1" | grep -o "\"$2\" *: *[^,}]*" | head -n 1 | sed 's/^[
 
 # node_status I: the JSON object of one node, on one line; empty when it does not answer.
 node_status() {
-  "$root/bin/Client" status -servers "127.0.0.1:${client_ports[$1]}" -only -timeout 1 -o json 2>/dev/null | tr -d '\n'
+  # The timeout must suit a busy machine, so it is not spent on a node that was killed.
+  [ -z "${replica_pids[$1]:-}" ] || alive "$1" || return 0
+  "$root/bin/Client" status -servers "127.0.0.1:${client_ports[$1]}" -only -timeout 10 -o json 2>/dev/null | tr -d '\n'
 }
 
 # leader_index [C]: number of the replica that leads the cluster; fails when there is none.
