@@ -65,6 +65,11 @@ class Scope:
         # Of the value that was read last. The next ones are probably as large.
         self.value_size = 0
 
+    def is_locked_by_this_thread(self) -> bool:
+        """A finalizer may interrupt the holder of the lock. While it waits, no other thread can end its turn."""
+        # threading.Condition relies on the same method.
+        return bool(self.lock._is_owned())  # type: ignore[attr-defined]
+
 
 class Scopes:
     """The scopes of one client in one process."""

@@ -284,7 +284,7 @@ class Servers:
             return None
         turn = None
         need = need_of(request, deadline, retries)
-        if self.runtime.can_queue():
+        if self.runtime.can_queue() and not scope.is_locked_by_this_thread():
             turn = await scope.pool.acquire(need, self._ask_for_slots)
             if not turn:
                 return None

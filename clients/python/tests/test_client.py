@@ -591,6 +591,15 @@ class ClientTests(unittest.TestCase):
             self.assertIsNone(pool.submit(self.chorus.get, self.name).result())
         self.assertEqual(self.values(), ["inner"])
 
+    def test_a_finalizer_that_interrupts_the_holder_of_the_lock_waits_for_no_turn(self):
+        def interrupted():
+            with self.chorus._servers.scope().lock:
+                return list(self.chorus.list(self.name))
+
+        self.use(patch("chorus_client._pool.Pool.acquire", side_effect=AssertionError("it waits in the pool")))
+        with ThreadPoolExecutor() as pool:
+            self.assertEqual(pool.submit(interrupted).result(), [])
+
     def test_a_child_process_does_not_wait_for_the_batches_of_its_parent(self):
         attempt, under_way, forked = Servers.attempt, threading.Event(), threading.Event()
 
