@@ -68,6 +68,10 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
         _store != Guid.Empty && connection.Store == _store && !connection.Ancestors.Contains(Id)
         && !_ancestors.Contains(connection.Cluster ?? Guid.Empty);
 
+    /// <summary>Whether a server's next status may show that two clusters are groups of one store.</summary>
+    internal bool AwaitsStoreOf(Connection connection) =>
+        connection.IsStoreUnknown && (_seesOther || Conflict is not null);
+
     /// <summary>The result of a request that only a server of another cluster could answer.</summary>
     internal ClientResult Foreign(Connection connection, Code code) => new ClientResult(
         code, default, 0,
@@ -122,7 +126,8 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
             else if (IsForeign(connection))
             {
                 _seesOther = true;
-                named = connection.Configured && !IsSibling(connection) ? connection : named;
+                if (connection.Configured && !IsSibling(connection) && !(_isSharded && connection.IsStoreUnknown))
+                    named = connection;
                 if (IsSuccessor(connection))
                     successor = connection;
             }
@@ -150,11 +155,14 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
     {
         Connection? first = null, other = null;
         bool isComplete = true;
+        bool seesStore = connections.All.Exists(
+            static one => one is { Configured: true, Cluster: not null } && one.Store != Guid.Empty);
         foreach (Connection connection in connections.All)
         {
             isComplete &= !connection.Configured || connection.Cluster is not null
                 || (!connection.IsConnected && (connection.WasRefused || connection.Objection is not null));
-            if (connection.Cluster is not { } id || id == Guid.Empty)
+            // A replica that does not know its store yet would look like one of another cluster.
+            if (connection.Cluster is not { } id || id == Guid.Empty || (seesStore && connection.IsStoreUnknown))
                 continue;
             // The named servers come first in the list.
             first ??= connection;

@@ -85,7 +85,7 @@ internal sealed class LeaderSearch(
     }
 
     /// <summary>
-    /// Gives up a leader of another cluster, and asks servers again that have not named their cluster.
+    /// Gives up a leader of another cluster, and asks servers again that have not named their cluster or store.
     /// </summary>
     /// <returns>When to look again.</returns>
     internal long Identify(long nowMs)
@@ -95,7 +95,7 @@ internal sealed class LeaderSearch(
         long dueMs = long.MaxValue;
         foreach (Connection connection in connections.All)
         {
-            if (!connection.IsConnected || connection.Cluster is not null)
+            if (!connection.IsConnected || (connection.Cluster is not null && !cluster.AwaitsStoreOf(connection)))
                 continue;
             if (nowMs >= connection.AskAgainAtMs)
             {
@@ -227,6 +227,7 @@ internal sealed class LeaderSearch(
             return null;
 
         connection.Store = ShardSummaries.StoreOf(status);
+        connection.IsStoreUnknown = status.IsStoreUnknown;
         connection.Ancestors = ClusterAncestors.Parse(status.Ancestors);
         connection.CanCommit = status is { Leader.Length: > 0, DiskHangs: false, CommitsHang: false };
         (connection.Via ?? connection).Progress.NoteSlowDisk(status.SlowFlushMicros, Environment.TickCount64);

@@ -254,7 +254,7 @@ public sealed class KeyChangeLog
             bool isSharded = found.Any(status => status.IsSharded);
             // A replica that does not know its store yet would look like one of another cluster.
             if (isSharded)
-                found = Array.FindAll(found, status => status.IsSharded || !status.MayBeSharded);
+                found = Array.FindAll(found, status => !status.IsStoreUnknown);
             ChangesUnavailableException? outage = null;
             if (found.Length > 0)
             {
@@ -262,8 +262,13 @@ public sealed class KeyChangeLog
                 Guid storeId = ShardSummaries.StoreOf(found[0]);
                 if (found.Any(status => new Guid(status.ClusterId.Span) != id
                     && (storeId == Guid.Empty || ShardSummaries.StoreOf(status) != storeId)))
+                {
+                    bool mayBeOneStore = found.All(status => status.IsStoreUnknown);
+                    if (mayBeOneStore && Stopwatch.GetElapsedTime(start) < UnavailableAfter)
+                        continue;
                     throw new ArgumentException(
                         $"{servers} belong to different clusters: list servers of one cluster only");
+                }
                 list.Learn(found[0]);
                 if (!isSharded && !found.All(status => status.MayBeSharded)
                     && !cursors.Any(cursor => cursor.Others is not null && cursor.In(id) is not null))

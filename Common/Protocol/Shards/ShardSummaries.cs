@@ -18,10 +18,14 @@ internal static class ShardSummaries
         public bool IsSharded => !status.Shards.IsEmpty;
 
         /// <summary>
-        /// Whether it is sharded, or only the leader can rule that out: after a restart, a replica knows of its shards
-        /// only when it has applied its log.
+        /// Whether it reports no shards, but may have some: after a restart or a join, a replica knows of them only
+        /// when it has applied its log.
         /// </summary>
-        public bool MayBeSharded => status.IsSharded || status.AppliedIndex < status.LastIndex;
+        public bool IsStoreUnknown =>
+            !status.IsSharded && (status.LastIndex == 0 || status.AppliedIndex < status.LastIndex);
+
+        /// <summary>Whether it is sharded, or only the leader can rule that out.</summary>
+        public bool MayBeSharded => status.IsSharded || status.IsStoreUnknown;
     }
 
     /// <summary>The summary; null unless the replica belongs to a sharded store.</summary>

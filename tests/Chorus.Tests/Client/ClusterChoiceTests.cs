@@ -107,6 +107,35 @@ public sealed class ClusterChoiceTests
     }
 
     [Fact]
+    public async Task A_server_that_may_belong_to_the_store_is_left_out_until_it_has_applied_its_log()
+    {
+        using FakeServer restarted = new(FakeServer.Ok, _first, Unapplied(Other));
+        using FakeServer group = new(FakeServer.Ok, _second, InStore(Own));
+        await using var client = new ChorusClient(Options() with { RefusesSecondCluster = true }, _events);
+        Assert.NotNull(await client.StatusAsync(restarted.Address));
+        Assert.NotNull(await client.StatusAsync(group.Address));
+
+        Assert.True((await client.WriteAsync(Command)).IsOk);
+
+        restarted.Status = new Status(Unapplied(Other)) { AppliedIndex = 5 };
+        await Waiting.UntilAsync(async () => (await client.WriteAsync(Command)).Code == Code.Refused, "a refusal");
+        Assert.Equal(0, restarted.Seen);
+    }
+
+    [Fact]
+    public async Task Two_restarted_groups_are_refused_only_until_they_know_their_store()
+    {
+        using FakeServer one = new(FakeServer.Ok, _first, Unapplied(Own));
+        using FakeServer other = new(FakeServer.Ok, _second, Unapplied(Other));
+        await using var client = new ChorusClient(Options() with { RefusesSecondCluster = true }, _events);
+        Waiting.Until(() => _events.Has(840) || _events.Has(841), "both have answered");
+
+        (one.Status, other.Status) = (InStore(Own), InStore(Other));
+
+        await Waiting.UntilAsync(async () => (await client.WriteAsync(Command)).IsOk, "a write");
+    }
+
+    [Fact]
     public async Task A_write_under_way_is_not_sent_to_the_restored_cluster()
     {
         using FakeServer old = Leader(Own, _first);
@@ -163,6 +192,13 @@ public sealed class ClusterChoiceTests
 
     private static Status RestoredStatus() =>
         new(StatusOf(Other, term: 1)) { Ancestors = ClusterAncestors.OfChild(Own, ByteString.Empty) };
+
+    private static Status Unapplied(Guid cluster) => new(StatusOf(cluster, term: 1)) { LastIndex = 5 };
+
+    private static Status InStore(Guid cluster) => new(StatusOf(cluster, term: 1))
+    {
+        Shards = new ShardSummary { Home = ByteString.CopyFrom(Own.ToByteArray()) }.ToByteString(),
+    };
 
     private static Status StatusOf(Guid cluster, ulong term) =>
         new() { Id = "node0", Role = "leader", Term = term, ClusterId = ByteString.CopyFrom(cluster.ToByteArray()) };

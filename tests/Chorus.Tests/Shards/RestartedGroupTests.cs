@@ -1,8 +1,15 @@
+using System.IO.Pipelines;
 using Chorus.Common.Client;
 using Chorus.Common.Feed;
+using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Chorus.Doors;
+using Chorus.Kvstore;
 using Chorus.Tests.Client;
 using Google.Protobuf;
+using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Tests.Shards;
 
@@ -12,6 +19,7 @@ public sealed class RestartedGroupTests : IAsyncLifetime, IDisposable
     private readonly RunningStore _store = new();
     private readonly CancellationTokenSource _stop = new(TimeSpan.FromMinutes(3));
     private KvClient _client = null!;
+    private Status _home = null!;
     private FakeServer _restarted = null!;
     private FeedCursor _cursor;
 
@@ -23,11 +31,8 @@ public sealed class RestartedGroupTests : IAsyncLifetime, IDisposable
         _client = new KvClient(Waiting.PatientOptions(_store.Home.ClientAddress));
         _cursor = await new KeyChangeLog(_store.Home.ClientAddress).ReadEndAsync(_stop.Token);
         (await _client.SetAsync("key", "value")).EnsureAnswered();
-        Status status = Status.Parser.ParseFrom(
-            (await _client.Client.AskStatusAsync(_store.Home.ClientAddress)).Payload.Span);
-        (status.Shards, status.AppliedIndex, status.Role) = (ByteString.Empty, 0, "follower");
-        status.Leader = _store.Home.ClientAddress;
-        _restarted = new FakeServer(FakeServer.NotLeader(_store.Home.ClientAddress), status: status);
+        _home = await FollowerOfAsync(_store.Home.ClientAddress);
+        _restarted = new FakeServer(FakeServer.NotLeader(_home.Leader), status: Unapplied(_home));
     }
 
     public Task DisposeAsync() => Task.CompletedTask;
@@ -40,33 +45,114 @@ public sealed class RestartedGroupTests : IAsyncLifetime, IDisposable
         _stop.Dispose();
     }
 
-    [Fact]
-    public async Task A_cursor_of_the_store_is_accepted_and_an_index_of_one_group_is_refused()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_cursor_of_the_store_is_accepted_and_an_index_of_one_group_is_refused(bool isEmpty)
     {
+        if (isEmpty)
+            _restarted.Status = new Status(Unapplied(_home)) { LastIndex = 0 };
         var log = new KeyChangeLog(_restarted.Address) { UnavailableAfter = Waiting.Patience };
 
-        KeyChange change = await log.ReadAsync(_cursor, _stop.Token).FirstAsync();
+        await ReadTheKeyAsync(log);
+        WatchTheKey(_restarted.Address);
 
-        Assert.Equal("key"u8, change.Key.Span);
         await Assert.ThrowsAsync<WrongClusterException>(
             async () => await log.ReadFromAsync(_cursor.Index.Value + 1, _stop.Token).FirstAsync());
-        string[] watch = ["watch", "", "-count", "1", "-time", "60", "-servers", _restarted.Address];
-        Assert.Contains("value", _store.Run([.. watch, "-cursor", $"{_cursor}"]));
-        Assert.NotEqual(0, _store.TryRun([.. watch, "-from", $"{_cursor.Index.Value + 1}"]));
+        Assert.NotEqual(0, _store.TryRun([.. Watch(_restarted.Address), "-from", $"{_cursor.Index.Value + 1}"]));
         Assert.Contains("-cursor now", _store.Program.Error);
     }
 
     [Fact]
-    public async Task Beside_a_server_of_another_group_it_is_at_worst_an_outage()
+    public async Task A_cursor_of_the_store_is_accepted_at_a_replica_whose_log_ends_before_the_sharding()
     {
-        var log = new KeyChangeLog($"{_restarted.Address},{_store["b"].ClientAddress}")
-        {
-            UnavailableAfter = TimeSpan.FromSeconds(1),
-        };
+        _restarted.Status = new Status(Unapplied(_home)) { AppliedIndex = 1, LastIndex = 1 };
 
-        Exception? error = await Record.ExceptionAsync(
-            async () => await log.ReadAsync(_cursor, _stop.Token).FirstAsync());
-
-        Assert.True(error is null or ChangesUnavailableException, $"{error}");
+        await ReadTheKeyAsync(new KeyChangeLog(_restarted.Address) { UnavailableAfter = Waiting.Patience });
+        WatchTheKey(_restarted.Address);
     }
+
+    [Fact]
+    public async Task It_may_be_named_beside_a_server_of_another_group()
+    {
+        string other = _store["b"].ClientAddress;
+        foreach (string servers in new[] { $"{_restarted.Address},{other}", $"{other},{_restarted.Address}" })
+        {
+            await ReadTheKeyAsync(new KeyChangeLog(servers) { UnavailableAfter = Waiting.Patience });
+            WatchTheKey(servers);
+        }
+    }
+
+    [Fact]
+    public async Task A_reader_at_two_restarted_groups_waits_until_they_have_applied_their_logs()
+    {
+        Status second = await FollowerOfAsync(_store["b"].ClientAddress);
+        using var other = new FakeServer(FakeServer.NotLeader(second.Leader), status: Unapplied(second));
+        string servers = $"{_restarted.Address},{other.Address}";
+        await Assert.ThrowsAsync<ArgumentException>(
+            () => ReadTheKeyAsync(new KeyChangeLog(servers) { UnavailableAfter = TimeSpan.FromSeconds(2) }));
+        int questions = other.Questions;
+
+        Task read = ReadTheKeyAsync(new KeyChangeLog(servers) { UnavailableAfter = Waiting.Patience });
+        Waiting.Until(() => read.IsCompleted || other.Questions > questions + 3, "the reader asks again");
+        (_restarted.Status, other.Status) = (_home, second);
+
+        await read;
+    }
+
+    [Fact]
+    public async Task A_stream_over_http_that_resumes_at_an_index_of_one_group_gets_a_reset()
+    {
+        var view = new ReplicaView();
+        view.Show(new ReplicaFigures { Status = Unapplied(_home), AtMicros = 0 });
+        var body = new Pipe();
+        var context = new DefaultHttpContext { Response = { Body = body.Writer.AsStream() } };
+        var stream = new WatchStream(
+            new WatchHub(_client, SurroundingsOf(view)), new SharedSnapshot(), _client,
+            new EventWriter(context.Response, isEventSource: false, _stop.Token), [], () => { }, _stop.Token);
+
+        Task streaming = stream.RunAsync(new FeedCursor(Guid.Empty, _cursor.Index, 0));
+
+        using var reader = new StreamReader(body.Reader.AsStream());
+        string? first = await reader.ReadLineAsync(_stop.Token);
+        while (first is "" or [':', ..])
+            first = await reader.ReadLineAsync(_stop.Token);
+        await _stop.CancelAsync();
+        await streaming.ConfigureAwait(
+            ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        Assert.Equal("event: reset", first);
+    }
+
+    private static Status Unapplied(Status status) => new(status) { Shards = ByteString.Empty, AppliedIndex = 0 };
+
+    private static string[] Watch(string servers) => ["watch", "", "-count", "1", "-time", "60", "-servers", servers];
+
+    private async Task<Status> FollowerOfAsync(string leader)
+    {
+        Status status = Status.Parser.ParseFrom((await _client.Client.AskStatusAsync(leader)).Payload.Span);
+        return new Status(status) { Role = "follower", Leader = leader };
+    }
+
+    private ReplicaSurroundings SurroundingsOf(ReplicaView view)
+    {
+        KvstoreOptions options = null!;
+        KvstoreCommand.Create((read, _) =>
+        {
+            options = read;
+            return 0;
+        }).Parse(["-id", "restarted"]).Invoke();
+        return new ReplicaSurroundings
+        {
+            Options = options.Process,
+            View = view,
+            Loggers = NullLoggerFactory.Instance,
+            Stop = _stop.Token,
+        };
+    }
+
+    private async Task ReadTheKeyAsync(KeyChangeLog log) =>
+        Assert.Equal("key"u8.ToArray(), (await log.ReadAsync(_cursor, _stop.Token).FirstAsync()).Key.ToArray());
+
+    private void WatchTheKey(string servers) =>
+        Assert.Contains("value", _store.Run([.. Watch(servers), "-cursor", $"{_cursor}"]));
 }
