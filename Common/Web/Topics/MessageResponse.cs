@@ -17,6 +17,7 @@ internal sealed class MessageResponse(
 {
     private const int PageBytes = 128 << 10;
     private const int SmallPageBytes = BodyBudget.SmallBytes / 2;
+    private const int GuessedMessageBytes = 1 << 10;
     private const int JsonBytesMax = 4 << 20;
     private const int LimitDefault = 1_000;
 
@@ -79,6 +80,11 @@ internal sealed class MessageResponse(
     private bool IsFull => _count >= _limit || (!_isStream && _bytes >= JsonBytesMax);
 
     private uint NextPageBytes => (uint)(budget.IsHalfUsed ? SmallPageBytes : PageBytes);
+
+    // A whole page can be a thousand batches, which would cost a request for one message more than all the rest.
+    private uint NextFetchBytes => _count == 0 && Filter is null && _limit < NextPageBytes / GuessedMessageBytes
+        ? (uint)_limit.Value * GuessedMessageBytes
+        : NextPageBytes;
 
     private string PageSeparator => HasBegun ? "," : "{\"messages\":[\n";
 
@@ -469,7 +475,7 @@ internal sealed class MessageResponse(
     // Writes the next page or gap; false if none has come.
     private async ValueTask<bool> CopyAsync(CursorReader reader, TimeSpan wait)
     {
-        if (await reader.NextAsync(NextPageBytes, wait, stop).ConfigureAwait(false) is not var (index, read))
+        if (await reader.NextAsync(NextFetchBytes, wait, stop).ConfigureAwait(false) is not var (index, read))
             return false;
         // A fetch that was delayed may have messages from after the end of the ticket.
         if (HasExpired)

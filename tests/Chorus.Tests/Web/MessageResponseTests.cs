@@ -16,6 +16,7 @@ public sealed class MessageResponseTests : ITopicPages, IPageSource, IDisposable
 
     private readonly CancellationTokenSource _stop = new(TimeSpan.FromMinutes(1));
     private readonly MemoryBudget _budget = new(3 * ValueBytes);
+    private readonly List<uint> _fetchedBytes = [];
     private ulong _damagedFrom = ulong.MaxValue;
     private int _fetches;
 
@@ -35,6 +36,16 @@ public sealed class MessageResponseTests : ITopicPages, IPageSource, IDisposable
         Assert.Equal("overloaded", refused.Problem.Code);
         await _stop.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => stalled);
+    }
+
+    [Fact]
+    public async Task A_page_of_few_messages_fetches_little_unless_they_turn_out_to_be_large()
+    {
+        await Respond(Stream.Null).PageAsync(2, TimeSpan.Zero);
+
+        Assert.Equal(2, _fetchedBytes.Count);
+        Assert.InRange(_fetchedBytes[0], 1u, 4_096u);
+        Assert.True(_fetchedBytes[1] > 4_096);
     }
 
     [Fact]
@@ -66,6 +77,8 @@ public sealed class MessageResponseTests : ITopicPages, IPageSource, IDisposable
     ValueTask<ReadResult> IPageSource.ReadAsync(TopicFetch fetch, CancellationToken cancellation)
     {
         Interlocked.Increment(ref _fetches);
+        lock (_fetchedBytes)
+            _fetchedBytes.Add(fetch.BytesMax);
         var message = new TopicMessage { Value = ByteString.CopyFromUtf8(new string('x', ValueBytes)) };
         ByteString batch = new TopicMessages { Messages = { message } }.ToByteString();
         TopicPage page = fetch.Offset >= _damagedFrom
