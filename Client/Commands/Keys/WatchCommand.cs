@@ -150,16 +150,11 @@ internal sealed class WatchCommand
         return async address =>
         {
             Status? status = await ask(address).ConfigureAwait(false);
-            return status is { MayBeSharded: true } && ClusterStatus.HasCluster(status)
-                && Interlocked.CompareExchange(ref first, status, null) is { } chosen
-                && chosen.ClusterId != status.ClusterId && MayShareStore(chosen, status) ? null : status;
+            Guid store = ShardSummaries.StoreOf(status);
+            return store != Guid.Empty && Interlocked.CompareExchange(ref first, status, null) is { } chosen
+                && ShardSummaries.StoreOf(chosen) == store && chosen.ClusterId != status!.ClusterId ? null : status;
         };
     }
-
-    // One of them may not have applied its log yet.
-    private static bool MayShareStore(Status one, Status other) => one.IsSharded && other.IsSharded
-        ? ShardSummaries.StoreOf(one) == ShardSummaries.StoreOf(other)
-        : one.IsSharded || other.IsSharded;
 
     private static ChorusException? Explain(Exception error, bool isSharded) => error switch
     {

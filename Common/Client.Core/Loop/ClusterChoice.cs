@@ -126,8 +126,7 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
             else if (IsForeign(connection))
             {
                 _seesOther = true;
-                if (connection.Configured && !IsSibling(connection) && !(_isSharded && connection.IsStoreUnknown))
-                    named = connection;
+                named = connection.Configured && !IsSibling(connection) ? connection : named;
                 if (IsSuccessor(connection))
                     successor = connection;
             }
@@ -155,14 +154,11 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
     {
         Connection? first = null, other = null;
         bool isComplete = true;
-        bool seesStore = connections.All.Exists(
-            static one => one is { Configured: true, Cluster: not null } && one.Store != Guid.Empty);
         foreach (Connection connection in connections.All)
         {
             isComplete &= !connection.Configured || connection.Cluster is not null
                 || (!connection.IsConnected && (connection.WasRefused || connection.Objection is not null));
-            // A replica that does not know its store yet would look like one of another cluster.
-            if (connection.Cluster is not { } id || id == Guid.Empty || (seesStore && connection.IsStoreUnknown))
+            if (connection.Cluster is not { } id || id == Guid.Empty)
                 continue;
             // The named servers come first in the list.
             first ??= connection;
@@ -196,5 +192,6 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
         $"the servers belong to two clusters: {one.Endpoint} to {one.Cluster}, {other.Endpoint} to {other.Cluster}; "
             + "nothing was done",
         "List servers of one cluster only. After a restore, stop the servers of the old one. Otherwise a node that was "
-            + "started without -join has created a separate cluster, perhaps because its volume is missing");
+            + "started without -join has created a separate cluster, perhaps because its volume is missing"
+            + (one.IsStoreUnknown || other.IsStoreUnknown ? $". {ShardSummaries.RestartCure}" : ""));
 }

@@ -252,9 +252,6 @@ public sealed class KeyChangeLog
             if (Array.Find(found, status => status.LogRefusal.Length > 0) is { } refused)
                 throw new ChangesUnavailableException(refused.LogRefusal, LogRefusalCure);
             bool isSharded = found.Any(status => status.IsSharded);
-            // A replica that does not know its store yet would look like one of another cluster.
-            if (isSharded)
-                found = Array.FindAll(found, status => !status.IsStoreUnknown);
             ChangesUnavailableException? outage = null;
             if (found.Length > 0)
             {
@@ -263,7 +260,9 @@ public sealed class KeyChangeLog
                 if (found.Any(status => new Guid(status.ClusterId.Span) != id
                     && (storeId == Guid.Empty || ShardSummaries.StoreOf(status) != storeId)))
                 {
-                    bool mayBeOneStore = found.All(status => status.IsStoreUnknown);
+                    // A replica that does not know its store yet looks like one of another cluster.
+                    bool mayBeOneStore = found.All(status => status.MayBeSharded)
+                        && found.Any(status => status.IsStoreUnknown);
                     if (mayBeOneStore && Stopwatch.GetElapsedTime(start) < UnavailableAfter)
                         continue;
                     throw new ArgumentException(

@@ -204,7 +204,10 @@ internal sealed record ClusterStatus
                 "wrong_cluster", $"the servers belong to {clusters.Length} clusters: {string.Join("; ", clusters)}",
                 "List servers of one cluster only. A node that was started without -join has created a separate "
                     + "cluster, perhaps because its volume is missing. Client status -only -servers ADDRESS shows one "
-                    + "node");
+                    + "node"
+                    + (nodes.Any(node => node.Status is { IsStoreUnknown: true })
+                        ? $". {ShardSummaries.RestartCure}"
+                        : ""));
         }
     }
 

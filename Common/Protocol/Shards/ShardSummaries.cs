@@ -7,6 +7,9 @@ internal static class ShardSummaries
     public const string FenceCure =
         "Use the store's other addresses, and stop this cluster. Keep its data if it has writes that the store lacks";
 
+    /// <summary>What to do if a restart makes two groups of a store look like two clusters.</summary>
+    public const string RestartCure = "If they are shards of one store, try again when they have applied their logs";
+
     /// <summary>Why a replica will never serve again, as the rest of a sentence about it; null if it may.</summary>
     public static string? FenceOf(Status? status) => Of(status) is { Fenced: true }
         ? "serves nothing, because a rebind has left its cluster out of the store"

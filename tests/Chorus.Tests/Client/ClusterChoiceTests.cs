@@ -106,29 +106,19 @@ public sealed class ClusterChoiceTests
         Assert.Equal((Code.Refused, 0), ((await client.WriteAsync(Command)).Code, old.Seen));
     }
 
-    [Fact]
-    public async Task A_server_that_may_belong_to_the_store_is_left_out_until_it_has_applied_its_log()
-    {
-        using FakeServer restarted = new(FakeServer.Ok, _first, Unapplied(Other));
-        using FakeServer group = new(FakeServer.Ok, _second, InStore(Own));
-        await using var client = new ChorusClient(Options() with { RefusesSecondCluster = true }, _events);
-        Assert.NotNull(await client.StatusAsync(restarted.Address));
-        Assert.NotNull(await client.StatusAsync(group.Address));
-
-        Assert.True((await client.WriteAsync(Command)).IsOk);
-
-        restarted.Status = new Status(Unapplied(Other)) { AppliedIndex = 5 };
-        await Waiting.UntilAsync(async () => (await client.WriteAsync(Command)).Code == Code.Refused, "a refusal");
-        Assert.Equal(0, restarted.Seen);
-    }
-
-    [Fact]
-    public async Task Two_restarted_groups_are_refused_only_until_they_know_their_store()
+    // A busy cluster without shards reports the same as a restarted group, so neither may be passed over.
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Restarted_groups_are_refused_until_they_know_their_store(bool areBothRestarted)
     {
         using FakeServer one = new(FakeServer.Ok, _first, Unapplied(Own));
-        using FakeServer other = new(FakeServer.Ok, _second, Unapplied(Other));
+        using FakeServer other = new(FakeServer.Ok, _second, areBothRestarted ? Unapplied(Other) : InStore(Other));
         await using var client = new ChorusClient(Options() with { RefusesSecondCluster = true }, _events);
         Waiting.Until(() => _events.Has(840) || _events.Has(841), "both have answered");
+        ClientResult early = await client.WriteAsync(Command);
+        Assert.Equal((Code.Refused, 0, 0), (early.Code, one.Seen, other.Seen));
+        Assert.Contains("try again", early.Cure);
 
         (one.Status, other.Status) = (InStore(Own), InStore(Other));
 

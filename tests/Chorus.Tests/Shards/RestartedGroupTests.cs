@@ -72,25 +72,19 @@ public sealed class RestartedGroupTests : IAsyncLifetime, IDisposable
         WatchTheKey(_restarted.Address);
     }
 
-    [Fact]
-    public async Task It_may_be_named_beside_a_server_of_another_group()
-    {
-        string other = _store["b"].ClientAddress;
-        foreach (string servers in new[] { $"{_restarted.Address},{other}", $"{other},{_restarted.Address}" })
-        {
-            await ReadTheKeyAsync(new KeyChangeLog(servers) { UnavailableAfter = Waiting.Patience });
-            WatchTheKey(servers);
-        }
-    }
-
-    [Fact]
-    public async Task A_reader_at_two_restarted_groups_waits_until_they_have_applied_their_logs()
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_reader_at_two_groups_waits_until_they_have_applied_their_logs(bool areBothRestarted)
     {
         Status second = await FollowerOfAsync(_store["b"].ClientAddress);
-        using var other = new FakeServer(FakeServer.NotLeader(second.Leader), status: Unapplied(second));
+        using var other = new FakeServer(
+            FakeServer.NotLeader(second.Leader), status: areBothRestarted ? Unapplied(second) : second);
         string servers = $"{_restarted.Address},{other.Address}";
         await Assert.ThrowsAsync<ArgumentException>(
             () => ReadTheKeyAsync(new KeyChangeLog(servers) { UnavailableAfter = TimeSpan.FromSeconds(2) }));
+        Assert.NotEqual(0, _store.TryRun([.. Watch(servers), "-cursor", $"{_cursor}"]));
+        Assert.Contains("try again", _store.Program.Error);
         int questions = other.Questions;
 
         Task read = ReadTheKeyAsync(new KeyChangeLog(servers) { UnavailableAfter = Waiting.Patience });
