@@ -51,7 +51,8 @@ public sealed class BacklogGuardTests : IConnectionGauge
     [Fact]
     public void Only_a_connection_with_more_than_256_waiting_messages_may_lose_one()
     {
-        _received[0] = 258 * MiB;
+        // Half a message more, because the guard deducts pings for the time since the connection was created.
+        _received[0] = (258 * MiB) + (MiB / 2);
         Assert.Equal((true, true), (Sheds(0), _guard.MayDrop(_traffic[0])));
         Assert.Equal((true, false), (Sheds(0), _guard.MayDrop(_traffic[0])));
     }
