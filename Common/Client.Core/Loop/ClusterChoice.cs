@@ -69,8 +69,7 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
         && !_ancestors.Contains(connection.Cluster ?? Guid.Empty);
 
     /// <summary>Whether a server's next status may show that two clusters are groups of one store.</summary>
-    internal bool AwaitsStoreOf(Connection connection) =>
-        connection.IsStoreUnknown && (_seesOther || Conflict is not null);
+    internal bool AwaitsStoreOf(Connection connection) => Conflict is not null && connection.Store == Guid.Empty;
 
     /// <summary>The result of a request that only a server of another cluster could answer.</summary>
     internal ClientResult Foreign(Connection connection, Code code) => new ClientResult(
@@ -193,5 +192,5 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
             + "nothing was done",
         "List servers of one cluster only. After a restore, stop the servers of the old one. Otherwise a node that was "
             + "started without -join has created a separate cluster, perhaps because its volume is missing"
-            + (one.IsStoreUnknown || other.IsStoreUnknown ? $". {ShardSummaries.RestartCure}" : ""));
+            + (one.Store == Guid.Empty || other.Store == Guid.Empty ? $". {ShardSummaries.RestartCure}" : ""));
 }

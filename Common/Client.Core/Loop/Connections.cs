@@ -258,9 +258,6 @@ internal sealed class Connection : IDisposable
     /// <summary>The sharded store that the server has named; empty if none.</summary>
     internal Guid Store { get; set; }
 
-    /// <summary>Whether the server may still name one, when it has applied its log.</summary>
-    internal bool IsStoreUnknown { get; set; }
-
     /// <summary>The clusters from which the server's was restored.</summary>
     internal Guid[] Ancestors { get; set; } = [];
 

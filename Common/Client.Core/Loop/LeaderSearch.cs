@@ -227,7 +227,6 @@ internal sealed class LeaderSearch(
             return null;
 
         connection.Store = ShardSummaries.StoreOf(status);
-        connection.IsStoreUnknown = status.IsStoreUnknown;
         connection.Ancestors = ClusterAncestors.Parse(status.Ancestors);
         connection.CanCommit = status is { Leader.Length: > 0, DiskHangs: false, CommitsHang: false };
         (connection.Via ?? connection).Progress.NoteSlowDisk(status.SlowFlushMicros, Environment.TickCount64);

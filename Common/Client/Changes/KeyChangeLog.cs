@@ -261,12 +261,13 @@ public sealed class KeyChangeLog
                     && (storeId == Guid.Empty || ShardSummaries.StoreOf(status) != storeId)))
                 {
                     // A replica that does not know its store yet looks like one of another cluster.
-                    bool mayBeOneStore = found.All(status => status.MayBeSharded)
-                        && found.Any(status => status.IsStoreUnknown);
+                    bool mayBeOneStore = found.Any(status => status.MayBeSharded)
+                        && found.Any(status => !status.IsSharded);
                     if (mayBeOneStore && Stopwatch.GetElapsedTime(start) < UnavailableAfter)
                         continue;
                     throw new ArgumentException(
-                        $"{servers} belong to different clusters: list servers of one cluster only");
+                        $"{servers} belong to different clusters: list servers of one cluster only"
+                            + (mayBeOneStore ? $". {ShardSummaries.RestartCure}" : ""));
                 }
                 list.Learn(found[0]);
                 if (!isSharded && !found.All(status => status.MayBeSharded)

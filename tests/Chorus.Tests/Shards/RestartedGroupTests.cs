@@ -81,8 +81,12 @@ public sealed class RestartedGroupTests : IAsyncLifetime, IDisposable
         using var other = new FakeServer(
             FakeServer.NotLeader(second.Leader), status: areBothRestarted ? Unapplied(second) : second);
         string servers = $"{_restarted.Address},{other.Address}";
-        await Assert.ThrowsAsync<ArgumentException>(
+        if (!areBothRestarted)
+            _restarted.Status = new Status(Unapplied(_home)) { AppliedIndex = 1, LastIndex = 1 };
+        ArgumentException late = await Assert.ThrowsAsync<ArgumentException>(
             () => ReadTheKeyAsync(new KeyChangeLog(servers) { UnavailableAfter = TimeSpan.FromSeconds(2) }));
+        Assert.Contains("try again", late.Message);
+        _restarted.Status = Unapplied(_home);
         Assert.NotEqual(0, _store.TryRun([.. Watch(servers), "-cursor", $"{_cursor}"]));
         Assert.Contains("try again", _store.Program.Error);
         int questions = other.Questions;
