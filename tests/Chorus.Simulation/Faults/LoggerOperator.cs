@@ -82,7 +82,9 @@ internal sealed class LoggerOperator
         if (now < _lookAt)
             return null;
         _lookAt = now + PatienceMicros;
-        return _cluster.Loggers.FirstOrDefault(logger => logger.Reached < _context.Invariants.Committed.Last);
+        // At a gap a logger waits longer than this for silent loggers, and each restart would begin that wait again.
+        return _cluster.Loggers.FirstOrDefault(
+            logger => logger.Reached < _context.Invariants.Committed.Last && logger.Process is not { IsAtGap: true });
     }
 
     private void AddNext(int i)

@@ -79,6 +79,10 @@ internal sealed class LoggerProcess : IMachineProcess
     /// <summary>Feed address of the source that it follows.</summary>
     public string? Source => _inlet.Chosen;
 
+    /// <summary>Whether it hears a replica, but no source keeps the next record.</summary>
+    public bool IsAtGap => _recorder is { Follower: { State: FollowerState.Gap } follower }
+        && follower.Heard.Any(source => !source.Who.IsLogger);
+
     /// <summary>Where it stands.</summary>
     public string Standing => _recorder is { } recorder
         ? $"{recorder.Follower.State} at {recorder.Follower.Position.Index} from {recorder.Follower.Source}"
