@@ -82,7 +82,7 @@ internal sealed class LoggerOperator
         if (now < _lookAt)
             return null;
         _lookAt = now + PatienceMicros;
-        // At a gap a logger waits longer than this for silent loggers, and each restart would begin that wait again.
+        // At a gap a logger waits for silent loggers beyond PatienceMicros, and a restart would begin that wait again.
         return _cluster.Loggers.FirstOrDefault(
             logger => logger.Reached < _context.Invariants.Committed.Last && logger.Process is not { IsAtGap: true });
     }
