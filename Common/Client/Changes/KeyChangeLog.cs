@@ -239,6 +239,7 @@ public sealed class KeyChangeLog
         };
         await using var client = new ChorusClient(options);
         long start = Stopwatch.GetTimestamp();
+        long? disagreeSince = null;
         for (bool isReported = false; ; await Task.Delay(AskAgainMs, cancellation).ConfigureAwait(false))
         {
             string servers = await list.FindAsync(Keys, cancellation).ConfigureAwait(false);
@@ -263,7 +264,8 @@ public sealed class KeyChangeLog
                     // A replica that does not know its store yet looks like one of another cluster.
                     bool mayBeOneStore = found.Any(status => status.MayBeSharded)
                         && found.Any(status => !status.IsSharded);
-                    if (mayBeOneStore && Stopwatch.GetElapsedTime(start) < UnavailableAfter)
+                    disagreeSince ??= Stopwatch.GetTimestamp();
+                    if (mayBeOneStore && Stopwatch.GetElapsedTime(disagreeSince.Value) < UnavailableAfter)
                         continue;
                     throw new ArgumentException(
                         $"{servers} belong to different clusters: list servers of one cluster only"
@@ -289,6 +291,7 @@ public sealed class KeyChangeLog
                         ?? new ChangesUnavailableException(error.Message, "Client status shows the members");
                 }
             }
+            disagreeSince = null;
             if (isReported || Stopwatch.GetElapsedTime(start) < UnavailableAfter)
                 continue;
             isReported = true;

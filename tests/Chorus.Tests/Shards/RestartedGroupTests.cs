@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.IO.Pipelines;
 using Chorus.Common.Client;
 using Chorus.Common.Feed;
@@ -96,6 +97,28 @@ public sealed class RestartedGroupTests : IAsyncLifetime, IDisposable
         (_restarted.Status, other.Status) = (_home, second);
 
         await read;
+    }
+
+    [Fact]
+    public async Task An_outage_before_the_restart_does_not_shorten_the_wait_for_two_groups()
+    {
+        Status second = await FollowerOfAsync(_store["b"].ClientAddress);
+        using var other = new FakeServer(FakeServer.NotLeader(second.Leader), status: new Status());
+        _restarted.Status = new Status();
+        var sinceRestart = new Stopwatch();
+        var log = new KeyChangeLog($"{_restarted.Address},{other.Address}")
+        {
+            UnavailableAfter = TimeSpan.FromSeconds(2),
+            Unavailable = _ =>
+            {
+                sinceRestart.Start();
+                (_restarted.Status, other.Status) = (Unapplied(_home), second);
+            },
+        };
+
+        await Assert.ThrowsAsync<ArgumentException>(() => ReadTheKeyAsync(log));
+
+        Assert.True(sinceRestart.Elapsed >= log.UnavailableAfter, $"it gave up after {sinceRestart.Elapsed}");
     }
 
     [Fact]
