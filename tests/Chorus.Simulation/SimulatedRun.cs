@@ -20,6 +20,9 @@ namespace Chorus.Simulation;
 internal sealed class SimulatedRun
 {
     private const long ConvergenceMicros = 60_000_000;
+
+    // At a gap a logger waits 30 s for silent loggers, and does so again if another logger restarts meanwhile.
+    private const long GapWaitMicros = 30_000_000;
     private const long EventsMax = 4_000_000;
 
     // Longer than a member waits for a dead leader's answer to what it has passed on.
@@ -195,15 +198,20 @@ internal sealed class SimulatedRun
 
     private void Await(string what, long patienceMicros, Func<bool> condition)
     {
-        long deadline = _context.Events.Now + patienceMicros;
+        long start = _context.Events.Now, limit = patienceMicros;
         while (!condition())
         {
-            if (_context.Events.Now >= deadline)
+            if (_context.Events.Now - start >= limit && IsGapAwaited())
+                limit = patienceMicros + GapWaitMicros;
+            if (_context.Events.Now - start >= limit)
                 throw new Violation("faults off, all goes well",
-                    $"not within {patienceMicros / 1_000_000} s: {what}; {Describe()}");
+                    $"not within {limit / 1_000_000} s: {what}; {Describe()}");
             RunUntil(_context.Events.Now + 20_000);
         }
     }
+
+    private bool IsGapAwaited() =>
+        _context.Plan.SilentObservers > 0 && _cluster.Loggers.Any(logger => logger.Process is { IsAtGap: true });
 
     private bool HasConverged()
     {
