@@ -23,6 +23,8 @@ internal sealed class BucketRestore : IDisposable
     private static readonly string[] NodeFiles = [NodeDirectory.IdentityName, "lock", "pid"];
 
     private readonly Terminal _terminal;
+    private readonly BucketAddress _address;
+    private readonly BucketCredentials _credentials;
     private readonly S3Bucket _server;
     private readonly PatientBucket _root;
     private readonly ClusterEntry _cluster;
@@ -43,7 +45,9 @@ internal sealed class BucketRestore : IDisposable
     public BucketRestore(BucketAddress address, Guid? cluster, string? group, Terminal terminal, CancellationToken stop)
     {
         _terminal = terminal;
-        _server = new S3Bucket(address, new BucketCredentials(terminal.Variable), stop);
+        _address = address;
+        _credentials = new BucketCredentials(terminal.Variable);
+        _server = new S3Bucket(address, _credentials, stop);
         _root = new PatientBucket(_server, stop);
         try
         {
@@ -160,9 +164,11 @@ internal sealed class BucketRestore : IDisposable
             return;
         try
         {
-            Inheritance.Revoke(_root, _cluster.Id, heir);
+            // After Ctrl-C the other client makes no more calls. A second Ctrl-C still ends the process.
+            using var server = new S3Bucket(_address, _credentials, CancellationToken.None);
+            Inheritance.Revoke(server, _cluster.Id, heir);
         }
-        catch (Exception error) when (error is ChorusException or OperationCanceledException)
+        catch (ChorusException)
         {
             _terminal.Error.WriteLine(
                 $"warning: {Location} may still name the heir {heir}, which keeps its messages from expiring. Delete "

@@ -3,6 +3,7 @@ using System.Text.Json;
 using System.Text.RegularExpressions;
 using Chorus.Bucket;
 using Chorus.Client.Commands;
+using Chorus.Common.Backup;
 using Chorus.Common.Client;
 using Chorus.Common.Health;
 using Chorus.Common.Hosting;
@@ -513,6 +514,36 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         Assert.Empty(Inheritance.HeirsOf(root, lost));
         Restore(ExitCodes.Ok, ["-inherit"], "new/b");
         Assert.Single(Inheritance.HeirsOf(root, lost));
+    }
+
+    [Fact]
+    public async Task An_interrupted_restore_removes_its_heir_from_the_bucket()
+    {
+        Guid lost;
+        using (var replica = new RunningReplica("a", Folder("a")))
+        {
+            using RunningLogger logger = StartLogger("log0", replica);
+            lost = new Guid((await ClaimedAsync(replica, logger)).ClusterId.Span);
+        }
+        using var root = new S3Bucket(_address, Key, default);
+        using var interrupt = new CancellationTokenSource();
+        var terminal = new Terminal
+        {
+            OutBytes = Stream.Null,
+            Out = TextWriter.Null,
+            Error = TextWriter.Null,
+            In = TextReader.Null,
+            Variable = Variable,
+        };
+        using var restore = new BucketRestore(_address, null, null, terminal, interrupt.Token);
+        string folder = restore.Download(null, Folder("b"), allowsMissing: false);
+        restore.CreateHeir(StateReplay.Run(folder, null, withUncommitted: false, default), Guid.NewGuid());
+        Assert.Single(Inheritance.HeirsOf(root, lost));
+
+        await interrupt.CancelAsync();
+        restore.RemoveHeir();
+
+        Assert.Empty(Inheritance.HeirsOf(root, lost));
     }
 
     [Fact]
