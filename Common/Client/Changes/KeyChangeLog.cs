@@ -80,7 +80,8 @@ public sealed class KeyChangeLog
 
     /// <summary>
     /// How long a read may be unable to deliver before it throws a <see cref="ChangesUnavailableException"/>, or calls
-    /// <see cref="Unavailable"/>. Default 20 s.
+    /// <see cref="Unavailable"/>. Default 20 s. Shards that restart after an outage get that long again to apply their
+    /// logs.
     /// </summary>
     /// <exception cref="ArgumentOutOfRangeException">It is not positive.</exception>
     public TimeSpan UnavailableAfter
@@ -239,6 +240,7 @@ public sealed class KeyChangeLog
         };
         await using var client = new ChorusClient(options);
         long start = Stopwatch.GetTimestamp();
+        // Apart from the start, so that an outage does not use up the time that restarted replicas need.
         long? disagreeSince = null;
         for (bool isReported = false; ; await Task.Delay(AskAgainMs, cancellation).ConfigureAwait(false))
         {

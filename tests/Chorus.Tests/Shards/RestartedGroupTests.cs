@@ -103,16 +103,18 @@ public sealed class RestartedGroupTests : IAsyncLifetime, IDisposable
     public async Task An_outage_before_the_restart_does_not_shorten_the_wait_for_two_groups()
     {
         Status second = await FollowerOfAsync(_store["b"].ClientAddress);
-        using var other = new FakeServer(FakeServer.NotLeader(second.Leader), status: new Status());
-        _restarted.Status = new Status();
+        // Neither names a leader: a round in which only one answers in time would lead the reader to the store.
+        using var one = new FakeServer(_ => null, status: new Status());
+        using var other = new FakeServer(_ => null, status: new Status());
         var sinceRestart = new Stopwatch();
-        var log = new KeyChangeLog($"{_restarted.Address},{other.Address}")
+        var log = new KeyChangeLog($"{one.Address},{other.Address}")
         {
             UnavailableAfter = TimeSpan.FromSeconds(2),
             Unavailable = _ =>
             {
                 sinceRestart.Start();
-                (_restarted.Status, other.Status) = (Unapplied(_home), second);
+                one.Status = new Status { ClusterId = _home.ClusterId };
+                other.Status = new Status { ClusterId = second.ClusterId };
             },
         };
 
