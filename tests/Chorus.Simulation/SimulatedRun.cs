@@ -211,7 +211,8 @@ internal sealed class SimulatedRun
     }
 
     private bool IsGapAwaited() =>
-        _context.Plan.SilentObservers > 0 && _cluster.Loggers.Any(logger => logger.Process is { IsAtGap: true });
+        _context.Plan.SilentObservers > 0 && _cluster.Loggers.Count > 1
+        && _cluster.Loggers.Any(logger => logger.Process is { IsAtGap: true });
 
     private bool HasConverged()
     {
