@@ -164,9 +164,7 @@ internal sealed class BucketRestore : IDisposable
             return;
         try
         {
-            // After Ctrl-C the other client makes no more calls. A second Ctrl-C still ends the process.
-            using var server = new S3Bucket(_address, _credentials, CancellationToken.None);
-            Inheritance.Revoke(server, _cluster.Id, heir);
+            Revoke(heir);
         }
         catch (ChorusException)
         {
@@ -232,6 +230,21 @@ internal sealed class BucketRestore : IDisposable
         var stored = new StoredMessages(_root, _cluster.Id);
         stored.Take(listing);
         return stored;
+    }
+
+    private void Revoke(Guid heir)
+    {
+        try
+        {
+            Inheritance.Revoke(_root, _cluster.Id, heir);
+        }
+        catch (OperationCanceledException)
+        {
+            // After Ctrl-C that client makes no more calls. A second Ctrl-C ends the process, so name the object first.
+            _terminal.Error.WriteLine($"removing heirs/{heir} from {Location}");
+            using var server = new S3Bucket(_address, _credentials, CancellationToken.None);
+            Inheritance.Revoke(server, _cluster.Id, heir);
+        }
     }
 
     private void Bequeath(ReplayedState state, Inheritance inheritance, Guid heir)
