@@ -134,7 +134,7 @@ def summary(page, store):
         minutes = max(r["key"]["minutes"] for r in found)
         found = [r for r in found if r["key"]["minutes"] == minutes]
         o = ORIGINAL_RECOVERY
-        rows.append([f"recovery of {found[0]['commands']:,} commands, {found[0]['bytes'] / 1e6:,.0f} MB",
+        rows.append([f"recovery of {minutes * MINUTE_COMMANDS:,} commands, {found[0]['bytes'] / 1e6:,.0f} MB",
                      f"transfer {o['transfer_s']} s, installation {o['install_s']} s ({o['commands']:,} commands, {o['bytes'] / 1e6:.0f} MB)",
                      f"{spread([r['wall_s'] for r in found], 2)} s for both, which overlap"])
     if rows:
