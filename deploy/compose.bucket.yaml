@@ -31,7 +31,7 @@ services:
   # Fills the empty volume of node0 from the bucket. It runs only by name, and takes further flags: run --rm restore -to 10m
   restore:
     profiles: [restore]
-    image: chorus:0.12.0
+    image: chorus:0.13.0
     pull_policy: never
     entrypoint: [Client, restore, "${CHORUS_BUCKET}", -inherit, -id=node0, -data=/data/node, "-port=node0:11000", "-raft=node0:12000"]
     environment: *bucket

@@ -4,7 +4,7 @@
 name: chorus
 
 x-node: &node
-  image: chorus:0.12.0
+  image: chorus:0.13.0
   # node0 builds the image for all; no registry has it.
   pull_policy: never
   # With on-failure, the servers would stay down after a restart of the engine.

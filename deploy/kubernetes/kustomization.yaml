@@ -21,4 +21,4 @@ replicas:
 images:
   - name: chorus
     newName: chorus
-    newTag: 0.12.0
+    newTag: 0.13.0

@@ -33,7 +33,7 @@ spec:
                     app.kubernetes.io/component: replica
       containers:
         - name: load
-          image: chorus:0.12.0
+          image: chorus:0.13.0
           # With the CURVE key of the client, if the cluster has keys.
           command: [sh, -c, '[ ! -e /keys/server.key ] || export CHORUS_KEYRING=/keys; exec Client load "$@"', load]
           args: [-clients, "10", -time, "60", -key, "1000000", -size, "1024", -out, /tmp/run]
