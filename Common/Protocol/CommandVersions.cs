@@ -73,8 +73,11 @@ internal static class CommandVersions
     /// <summary>The leader vouches for <see cref="KvCommand.Writer"/>. Only records have this version for it.</summary>
     public const byte Writers = 10;
 
+    /// <summary>The name of a publish stands for one content.</summary>
+    public const byte CheckedRepeats = 11;
+
     /// <summary>The highest that this program knows.</summary>
-    public const byte Newest = 10;
+    public const byte Newest = 11;
 
     /// <summary>
     /// The newest version of the previous release. A leader switches to it by itself, so the rules of earlier versions

@@ -10,7 +10,7 @@ namespace Chorus.Common.Snapshots;
 internal sealed class SnapshotReader : ISnapshotPieces, IDisposable
 {
     /// <summary>The highest section that this version knows, apart from the footer.</summary>
-    internal const SnapshotSection NewestSection = SnapshotSection.Version10;
+    internal const SnapshotSection NewestSection = SnapshotSection.Version11;
 
     /// <summary>The end of the range in which newer sections only add records of other parts than keys.</summary>
     internal const SnapshotSection LastSectionWithKnownKeys = (SnapshotSection)127;

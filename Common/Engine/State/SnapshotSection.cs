@@ -50,6 +50,9 @@ public enum SnapshotSection : byte
     /// <summary>As <see cref="Version9"/>, with command version 10.</summary>
     Version10 = 13,
 
+    /// <summary>As <see cref="Version10"/>, with command version 11.</summary>
+    Version11 = 14,
+
     /// <summary>The footer, always the last piece.</summary>
     End = 255,
 }

@@ -176,6 +176,7 @@ public sealed class CommandVersionTests : IDisposable
     [InlineData(5, SnapshotSection.Version9)]
     [InlineData(9, SnapshotSection.Version9)]
     [InlineData(10, SnapshotSection.Version10)]
+    [InlineData(11, SnapshotSection.Version11)]
     public void Only_the_newest_version_marks_snapshots_as_too_new(byte version, SnapshotSection section)
     {
         var store = new KvStateMachine();

@@ -217,7 +217,9 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     /// <inheritdoc/>
     public void Save(StoreSnapshot snapshot)
     {
-        if (_state.EnabledVersion >= CommandVersions.SafeDefaults)
+        if (_state.EnabledVersion >= CommandVersions.CheckedRepeats)
+            snapshot.Section = SnapshotSection.Version11;
+        else if (_state.EnabledVersion >= CommandVersions.SafeDefaults)
             snapshot.Section = SnapshotSection.Version10;
         foreach (byte[] record in _state.Encode())
             snapshot.Add(StorePart.Topics, record);
