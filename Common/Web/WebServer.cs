@@ -97,7 +97,7 @@ internal sealed class WebServer : IDisposable
         if (tokens is not null)
             application.Use(next => context => TokenGate.RunAsync(context, next, tokens));
         application.Use(next => context => NoRoute.RunAsync(context, next));
-        application.Use(next => context => RepeatedParameters.RunAsync(context, next));
+        application.Use(next => context => InputGate.RunAsync(context, next));
         foreach (Action<IEndpointRouteBuilder> door in doors)
             door(application);
         try

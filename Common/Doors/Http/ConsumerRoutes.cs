@@ -32,7 +32,6 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
     public async Task ListAsync(HttpContext context)
     {
         string prefix = KeyRequest.TopicPrefixOf(context);
-        TopicRequest.AllowOnly(context, "prefix");
         IReadOnlyList<TopicInfo> topics =
             await requests.ListAsync(prefix, context.RequestAborted).ConfigureAwait(false);
         (TopicInfo Topic, ConsumerInfo Consumer)[] all =

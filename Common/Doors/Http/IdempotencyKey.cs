@@ -15,9 +15,9 @@ internal sealed class IdempotencyKey(string? caller, string key)
     /// <summary>Null if the request has no such header.</summary>
     public static IdempotencyKey? Of(HttpContext context)
     {
-        if (!context.Request.Headers.TryGetValue("Idempotency-Key", out StringValues keys))
+        if (!context.Request.Headers.TryGetValue(InputGate.IdempotencyHeader, out StringValues keys))
             return null;
-        return Of(context, "Idempotency-Key", keys is [var only] ? only : null);
+        return Of(context, InputGate.IdempotencyHeader, keys is [var only] ? only : null);
     }
 
     /// <summary>A key that the request has given in a header or field of this name.</summary>

@@ -48,28 +48,19 @@ internal sealed class KeyRoutes
         };
         var own = new KeyRoutes(door, replica, guard);
         routes.MapMethods("/key/{**key}", [HttpMethods.Get, HttpMethods.Head], guard.Wrap(own.GetAsync));
-        routes.MapPut("/key/{**key}", guard.Wrap(InPresent(own.PutAsync)));
-        routes.MapDelete("/key/{**key}", guard.Wrap(InPresent(own.DeleteAsync)));
-        routes.MapPost("/key", guard.Wrap(InPresent(own.PostAsync)));
+        routes.MapPut("/key/{**key}", guard.Wrap(own.PutAsync));
+        routes.MapDelete("/key/{**key}", guard.Wrap(own.DeleteAsync));
+        routes.MapPost("/key", guard.Wrap(own.PostAsync));
         routes.MapMethods(
-            "/keys", [HttpMethods.Get, HttpMethods.Head, HttpMethods.Post],
-            guard.Wrap(InPresent(own._lists.ReadManyAsync)));
+            "/keys", [HttpMethods.Get, HttpMethods.Head, HttpMethods.Post], guard.Wrap(own._lists.ReadManyAsync));
         routes.MapPost("/join", guard.Wrap(own.JoinAsync));
-        routes.MapGetAndHead("/watch", guard.Wrap(InPresent(own._watch.AnswerAsync)));
+        routes.MapGetAndHead("/watch", guard.Wrap(own._watch.AnswerAsync));
         routes.MapGetAndHead("/history", guard.Wrap(own._past.AnswerHistoryAsync));
         TopicRoutes.Map(routes, door, guard, replica);
         AccessRoute.Map(routes, guard, AccessRoute.Store, () => door.Pages.ServesHistory);
         routes.MapGetAndHead("/slots", context => SlotsRoute.AnswerAsync(context, door));
         routes.MapGetAndHead("/openapi.json", OpenApi.AnswerAsync);
     }
-
-    // These routes ignore unknown parameters, and would pass the present off as the past.
-    private static Func<HttpContext, Task> InPresent(Func<HttpContext, Task> answer) => context =>
-        context.Request.Query.ContainsKey("at") || context.Request.Query.ContainsKey("to")
-            ? throw new ProblemException(Problem.BadRequest(
-                "this route knows only the present, and takes neither at nor to",
-                "For the past, use GET /key/KEY?at=MOMENT or GET /history?prefix=PREFIX&to=MOMENT"))
-            : answer(context);
 
     private static ProblemException ConditionFailed() =>
         new(Problem.Of(new ClientResult(Code.ConditionFailed, default, 0, "", "")));
@@ -83,7 +74,7 @@ internal sealed class KeyRoutes
             await _past.AnswerKeyAsync(context).ConfigureAwait(false);
             return;
         }
-        if (request.RouteValues["key"] is null && !request.Query.ContainsKey("key"))
+        if (!RequestedKey.IsNamed(request))
         {
             await _lists.ListAsync(context).ConfigureAwait(false);
             return;
@@ -126,8 +117,6 @@ internal sealed class KeyRoutes
     // POST /key {"KEY": "VALUE", ...}: all at once. The type that curl -d gives the body does not matter.
     private async Task PostAsync(HttpContext context)
     {
-        if (context.Request.Headers.IfMatch.Count + context.Request.Headers.IfNoneMatch.Count > 0)
-            throw new ProblemException(Problem.BadRequest("POST /key does not support conditions", "Use PUT /key/KEY"));
         byte[] body = await KeyRequest.BodyOfAsync(context, _budget).ConfigureAwait(false);
         TimeSpan? lifetime = KeyRequest.LifetimeOf(context);
         List<KeyEdit> edits = [];

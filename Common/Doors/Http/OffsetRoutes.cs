@@ -24,7 +24,6 @@ internal sealed class OffsetRoutes(TopicRequests requests, ITopicPages pages, Bo
     public async Task FindAsync(HttpContext context)
     {
         string name = TopicRequest.TopicOf(context);
-        TopicRequest.AllowOnly(context, "at", "partition");
         var place = TopicPlace.Parse(context.Request.Query["at"].FirstOrDefault() ?? "end");
         TopicCursor cursor =
             await FindAsync(context, name, place, TopicRequest.PartitionOf(context)).ConfigureAwait(false);
@@ -34,9 +33,6 @@ internal sealed class OffsetRoutes(TopicRequests requests, ITopicPages pages, Bo
     public async Task TrimAsync(HttpContext context)
     {
         string name = TopicRequest.TopicOf(context);
-        // Otherwise trim?partition=1 would trim all partitions.
-        if (context.Request.Query.Keys.Any(key => key != "_"))
-            throw JsonFields.Invalid("this request has no parameters; put its fields into the body");
         byte[] body = await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false);
         var fields = new JsonFields(JsonFields.Parse(body), "before", "partition");
         TopicPlace before = PlaceOf(fields, "before")

@@ -18,19 +18,12 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
     // How often a request is divided anew because its topic has just changed.
     private const int RetriesMax = 3;
 
-    private static readonly string[] Parameters =
-    [
-        "key", "header", "producer_time_ms", "partition", "offset", "batch", "tombstone", "lane", "number",
-        .. TimerFields.Names,
-    ];
-
     // Saves a lane's single message without a key the read of its topic. It is emptied at its limit.
     private readonly ConcurrentDictionary<string, TopicInfo> _knownTopics = new();
 
     public async Task AnswerAsync(HttpContext context)
     {
         string topic = TopicRequest.TopicOf(context);
-        TopicRequest.AllowOnly(context, Parameters);
         TimerFields timer = TimerRoutes.FieldsOf(context);
         long? offset = TopicRequest.IntegerOf(context, "offset", 0, long.MaxValue);
         bool isBatch = context.Request.IsOn("batch");
@@ -50,7 +43,7 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
         string producer = lane?.Producer ?? (hash is null ? "" : "http:" + hash);
         // The cluster would put all single messages of a lane that have no key into one partition.
         bool spreadsOne = lane is not null && messages is [{ Partition: null, Message.HasKey: false }];
-        bool hasConditions = TopicConditions.Of(context) is { MustExist: true } or { MustBeMissing: true };
+        bool hasConditions = TopicConditions.Of(context).MustExist;
         // Conditions add the topic's id. With that and a partition, the cluster does not look before a boundary.
         bool divides = spreadsOne || messages is not [{ Origin: null }]
             || (hasConditions && messages[0].Partition is not null);
@@ -215,8 +208,6 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
     private async ValueTask<TopicInfo?> OpenAsync(HttpContext context, string topic, bool divides, string producer)
     {
         var conditions = TopicConditions.Of(context);
-        if (conditions.MustBeMissing)
-            throw new ProblemException(Problem.BadRequest("a publish cannot have If-None-Match: *", "Use ?offset"));
         if (!conditions.MustExist)
             return divides ? await requests.FindOrCreateAsync(topic, producer).ConfigureAwait(false) : null;
         // A step with the id of its topic does not create one.

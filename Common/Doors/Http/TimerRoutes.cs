@@ -15,15 +15,10 @@ internal sealed class TimerRoutes(TopicRequests requests, BodyBudget budget)
     /// <summary>The parameters of a publish that make it a timer.</summary>
     public static TimerFields FieldsOf(HttpContext context)
     {
-        var fields = new TimerFields(name => context.Request.Query[name] switch
-        {
-            [] => null,
-            [var text] => text,
-            _ => throw JsonFields.Invalid($"{name} is given more than once"),
-        });
+        var fields = new TimerFields(name => context.Request.Query[name].FirstOrDefault());
         if (fields.AreGiven && context.Request.IsOn("batch"))
             throw new ProblemException(Problem.BadRequest("a timer has one message", "Send a request for each"));
-        if (fields.AreGiven && context.Request.Headers.ContainsKey("Idempotency-Key"))
+        if (fields.AreGiven && context.Request.Headers.ContainsKey(InputGate.IdempotencyHeader))
         {
             throw new ProblemException(Problem.BadRequest(
                 "a timer cannot have an Idempotency-Key",
@@ -49,7 +44,6 @@ internal sealed class TimerRoutes(TopicRequests requests, BodyBudget budget)
     public async Task ListAsync(HttpContext context)
     {
         string topic = TopicRequest.TopicOf(context);
-        TopicRequest.AllowOnly(context, "prefix", "after", "limit", "shorten");
         int valueBytesMax = TopicRequest.ShortenOf(context) ?? int.MaxValue;
         var query = new TimerQuery
         {
@@ -59,6 +53,7 @@ internal sealed class TimerRoutes(TopicRequests requests, BodyBudget budget)
         };
         TopicInfo found = await FindAsync(context, topic, query).ConfigureAwait(false)
             ?? throw TopicProblems.NoTopic(topic);
+        TopicConditions.Of(context).CheckId(found.Id);
         var json = new JsonObject
         {
             ["timers"] = new JsonArray([.. found.TimerPage.Timers.Select(Describe)]),
@@ -78,11 +73,7 @@ internal sealed class TimerRoutes(TopicRequests requests, BodyBudget budget)
     public async Task CancelAsync(HttpContext context)
     {
         TopicStep step = TimerRequests.CancelStep(TopicRequest.TopicOf(context), TopicRequest.NameOf(context, "timer"));
-        if (context.Request.Query.Keys.Any(name => name != "_"))
-            throw JsonFields.Invalid("this request has no parameters");
         var conditions = TopicConditions.Of(context, takesTag: true);
-        if (conditions.MustBeMissing)
-            throw JsonFields.Invalid("a cancel cannot have If-None-Match: *");
         step.TopicId = conditions.TopicId;
         if (conditions.Tag is { } tag)
         {

@@ -46,7 +46,6 @@ internal sealed class PastRoutes(PastReader reader, BodyBudget budget)
     /// <summary>Responds as <c>GET /key/KEY</c> did at that moment.</summary>
     public async Task AnswerKeyAsync(HttpContext context)
     {
-        TopicRequest.AllowOnly(context, "at", "key", "raw");
         byte[] key = RequestedKey.Of(context);
         Moment at = MomentOf(context, "at") ?? throw new ProblemException(
             Problem.BadRequest("a Logger has only the past of keys", "Add ?at=TIME, or ask a replica"));
@@ -128,7 +127,6 @@ internal sealed class PastRoutes(PastReader reader, BodyBudget budget)
     // The libraries use this form: a server of 0.11.0 would ignore ?at= on /key, and give the present value.
     private async Task AnswerEntryAsync(HttpContext context)
     {
-        TopicRequest.AllowOnly(context, "key", "at");
         KvEntry? entry = await reader.GetAsync(KeysOf(context).Bytes, MomentOf(context, "at")!, context.RequestAborted)
             .ConfigureAwait(false);
         await RespondAsync(context, json =>
@@ -143,7 +141,6 @@ internal sealed class PastRoutes(PastReader reader, BodyBudget budget)
 
     private async Task AnswerChangesAsync(HttpContext context)
     {
-        TopicRequest.AllowOnly(context, "key", "prefix", "from", "to", "order", "limit", "cursor");
         PastKeys keys = KeysOf(context);
         int limit = (int)(TopicRequest.IntegerOf(context, "limit", 1, LimitMax) ?? LimitDefault);
         CancellationToken stop = context.RequestAborted;

@@ -24,10 +24,16 @@ internal static class RequestParts
         return header.StartsWith(Scheme, StringComparison.OrdinalIgnoreCase) ? header[Scheme.Length..].Trim() : null;
     }
 
-    /// <summary>Whether a Boolean parameter is given, and is neither <c>false</c> nor <c>0</c>.</summary>
+    /// <summary>Whether a Boolean parameter is given alone, or as <c>true</c> or <c>1</c>.</summary>
+    /// <exception cref="ProblemException">It has another value than these, <c>false</c> and <c>0</c>.</exception>
     public static bool IsOn(this HttpRequest request, string name) =>
-        request.Query[name].FirstOrDefault() is { } text
-        && text != "0" && !text.Equals("false", StringComparison.OrdinalIgnoreCase);
+        request.Query[name].FirstOrDefault()?.ToLowerInvariant() switch
+        {
+            null or "false" or "0" => false,
+            "" or "true" or "1" => true,
+            _ => throw new ProblemException(
+                Problem.BadRequest($"{name} must be true or false", $"Write ?{name} alone, or leave it out")),
+        };
 
     /// <summary>The bytes of each occurrence of a parameter, which need not be text.</summary>
     public static List<byte[]> AllBytesOf(this HttpRequest request, string name)

@@ -9,6 +9,10 @@ internal static class RequestedKey
 {
     private const string Path = "/key/";
 
+    /// <summary>Whether a request names a key. A read that names none is a listing.</summary>
+    public static bool IsNamed(HttpRequest request) =>
+        request.RouteValues["key"] is not null || request.Query.ContainsKey("key");
+
     /// <summary>
     /// The key: what stands behind <c>/key/</c>, or in <c>?key=</c>. Taken from what was sent, and decoded once: the
     /// server's own decoding leaves <c>%2F</c> as it is.
@@ -16,7 +20,11 @@ internal static class RequestedKey
     public static byte[] Of(HttpContext context)
     {
         if (context.Request.AllBytesOf("key") is [{ Length: > 0 } named, ..])
-            return Permitted(context, named);
+        {
+            DataGuard.Permit(context, named);
+            return context.Request.RouteValues["key"] is null ? named : throw new ProblemException(Problem.BadRequest(
+                "both the path and a parameter name a key", "Write /key/KEY or /key?key=KEY"));
+        }
         string target = context.Features.Get<IHttpRequestFeature>()!.RawTarget;
         int end = target.IndexOf('?', StringComparison.Ordinal);
         if (end >= 0)

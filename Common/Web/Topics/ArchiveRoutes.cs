@@ -21,6 +21,8 @@ internal static class ArchiveRoutes
     {
         string prefix = context.Request.Query["prefix"].FirstOrDefault() ?? "";
         DataGuard.PermitTopicListing(context, prefix);
+        if (TopicConditions.Of(context).IsNotModified(context, topicId: null))
+            return;
         if (pages.DoubtAboutList() is { } doubt)
             context.Response.Headers[DoubtJson.Header] = doubt.Code;
         TopicInfo[] topics = pages.List();
@@ -52,6 +54,8 @@ internal static class ArchiveRoutes
             doubt = (await pages.FindCurrentAsync(name, _ => true, context.RequestAborted).ConfigureAwait(false)).Doubt;
         // Unlike a read, this shows only what is copied, so that a script can wait for that.
         TopicInfo topic = pages.Describe(name) ?? throw DoubtJson.NoTopic(name, doubt);
+        if (TopicConditions.Of(context).IsNotModified(context, topic.Id))
+            return;
         JsonObject json = Summarize(topic, isAmbiguous: false);
         if (doubt is not null)
             json[DoubtJson.Field] = DoubtJson.Of(doubt);

@@ -1,14 +1,16 @@
 using System.Text;
 using System.Text.Json.Nodes;
+using Chorus.Common.Protocol;
+using Chorus.Common.Reading;
 using Microsoft.AspNetCore.Http;
 
 namespace Chorus.Web;
 
 /// <summary>
-/// <c>GET /topic/NAME/subscribers</c>. It does not look the topic up, so it costs other servers nothing, and also works
-/// at a server that is cut off.
+/// <c>GET /topic/NAME/subscribers</c>. Without a condition it does not look the topic up, so it costs other servers
+/// nothing, and also works at a server that is cut off.
 /// </summary>
-internal sealed class SubscribersRoute(string server, SubscriberTable table, BodyBudget budget)
+internal sealed class SubscribersRoute(string server, SubscriberTable table, ITopicPages pages, BodyBudget budget)
 {
     public const string Pattern = "/topic/{topic}/subscribers";
 
@@ -17,11 +19,15 @@ internal sealed class SubscribersRoute(string server, SubscriberTable table, Bod
     public async Task AnswerAsync(HttpContext context)
     {
         string topic = TopicRequest.TopicOf(context);
-        TopicRequest.AllowOnly(context, "sub");
         if (TokenGate.CallerOf(context) is null)
         {
             throw new ProblemException(Problem.BadRequest(
                 "this server checks no tickets, so it does not know its subscribers", "Start it with -auth"));
+        }
+        if (TopicConditions.Of(context) is { MustExist: true } conditions)
+        {
+            TopicInfo? found = await pages.FindAsync(topic, context.RequestAborted).ConfigureAwait(false);
+            conditions.Check(found?.Id, exists: found is not null);
         }
         HashSet<string> wanted = [.. context.Request.Query["sub"].OfType<string>()];
         SubscriberList list = table.List(topic, wanted.Count > 0 ? wanted : null);

@@ -70,7 +70,8 @@ internal readonly record struct TopicConditions(bool MustExist, bool MustBeMissi
         return exists && MustBeMissing;
     }
 
-    private static bool IsStar(StringValues header) =>
+    /// <summary>Whether a conditional header has a star.</summary>
+    public static bool IsStar(StringValues header) =>
         header.ToString().Split(',', StringSplitOptions.TrimEntries).Contains("*");
 
     private static ulong IdOf(string text) =>

@@ -17,12 +17,6 @@ internal sealed class TopicReadRoute
     private const int LimitMax = 10_000;
     private const int WaitSecondsMax = 60;
 
-    private static readonly string[] Parameters =
-    [
-        "from", "partition", "limit", "last", "before", "wait", "stream", "key", "match", "contains", "shorten",
-        "history", "to", TicketGate.Parameter, LastEventId.Parameter,
-    ];
-
     private readonly SubscriberTable _subscribers = new(TimeProvider.System);
     private readonly Source _source;
     private readonly Source _ticketSource;
@@ -52,7 +46,7 @@ internal sealed class TopicReadRoute
         IEndpointRouteBuilder routes, string server, ITopicPages pages, DataGuard guard, CancellationToken stopping)
     {
         var reads = new TopicReadRoute(pages, guard, stopping);
-        var listing = new SubscribersRoute(server, reads._subscribers, guard.Budget);
+        var listing = new SubscribersRoute(server, reads._subscribers, pages, guard.Budget);
         routes.MapMethods(Pattern, [HttpMethods.Get, HttpMethods.Head], guard.Wrap(reads.AnswerAsync));
         routes.MapGetAndHead(SubscribersRoute.Pattern, guard.Wrap(listing.AnswerAsync));
     }
@@ -98,7 +92,6 @@ internal sealed class TopicReadRoute
     {
         HttpRequest request = context.Request;
         string topic = TopicRequest.TopicOf(context);
-        TopicRequest.AllowOnly(context, Parameters);
         TicketGate.RefuseUnverified(context);
         Ticket? ticket = TicketGate.TicketOf(context);
         bool isStream = PieceWriter.AcceptsEvents(request) || request.IsOn("stream");

@@ -41,18 +41,6 @@ internal static class TopicRequest
             : name;
     }
 
-    /// <summary>Refuses other parameters: a misspelled one would change what is read or published.</summary>
-    public static void AllowOnly(HttpContext context, params string[] names)
-    {
-        // Browsers' libraries add "_" to bypass caches.
-        if (context.Request.Query.Keys.FirstOrDefault(key => key != "_" && !names.Contains(key)) is { } unknown)
-        {
-            throw new ProblemException(Problem.BadRequest(
-                $"unknown parameter '{unknown[..Math.Min(unknown.Length, 40)]}'",
-                $"The parameters are {string.Join(", ", names)}"));
-        }
-    }
-
     /// <summary>The parameter <c>partition</c>; null if it is not given.</summary>
     public static int? PartitionOf(HttpContext context) =>
         (int?)IntegerOf(context, "partition", 0, TopicLimits.PartitionsMax - 1);

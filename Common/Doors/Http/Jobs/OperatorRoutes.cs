@@ -17,7 +17,6 @@ internal sealed class OperatorRoutes(TopicRequests requests, BodyBudget budget)
 
     public Task ListAsync(HttpContext context) => AnswerAsync(context, async admin =>
     {
-        TopicRequest.AllowOnly(context, "state", "skip", "limit", "dead_letters");
         string? state = context.Request.Query["state"].FirstOrDefault();
         if (state is not null && !ListedJob.States.Contains(state))
             throw JsonFields.Invalid($"state must be one of {string.Join(", ", ListedJob.States)}");
@@ -133,9 +132,6 @@ internal sealed class OperatorRoutes(TopicRequests requests, BodyBudget budget)
 
     private async Task<JsonFields> ReadAsync(HttpContext context, params string[] known)
     {
-        // Otherwise retry?offset=7 would retry all jobs.
-        if (context.Request.Query.Keys.Any(name => name != "_"))
-            throw JsonFields.Invalid("this request has no parameters; put its fields into the body");
         byte[] body = await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false);
         return new JsonFields(JsonFields.Parse(body), known);
     }

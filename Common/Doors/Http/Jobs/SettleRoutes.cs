@@ -171,8 +171,6 @@ internal sealed class SettleRoutes(KvClient store, TopicRequests requests, JobPa
     private async Task<Settlement> ReadAsync(HttpContext context, params string[] known)
     {
         var queue = new DoorQueue(context, requests, pages);
-        if (context.Request.Query.Keys.Any(name => name != "_"))
-            throw JsonFields.Invalid("this request has no parameters; put its fields into the body");
         byte[] body = await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false);
         // An error may quote anything, and its request has no text that must stay exact.
         if (known.Contains("error") && JsonFields.TryParse(body) is null)

@@ -45,8 +45,6 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
     public async Task AnswerAsync(HttpContext context)
     {
         var queue = new DoorQueue(context, requests, pages);
-        TopicRequest.AllowOnly(
-            context, "limit", "wait", "lease", "tries", "retry_for", "dead_letters", "fifo", "order_by_key");
         byte[] body = await KeyRequest.BodyOfAsync(context, guard.Budget).ConfigureAwait(false);
         if (JsonFields.TryParse(body) is not { ValueKind: JsonValueKind.Object } json || json.GetPropertyCount() > 0)
             throw JsonFields.Invalid("a take has no body; put its settings into the URL, as in take?limit=10");

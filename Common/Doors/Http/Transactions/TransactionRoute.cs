@@ -20,10 +20,6 @@ internal sealed class TransactionRoute(KvClient store, TopicRequests requests, B
     public async Task AnswerAsync(HttpContext context)
     {
         HttpRequest request = context.Request;
-        if (request.Query.Keys.Any(name => name is not ("_" or "each")))
-            throw JsonFields.Invalid("this request has no parameter but each; put its fields into the body");
-        if (request.Headers.IfMatch.Count + request.Headers.IfNoneMatch.Count > 0)
-            throw JsonFields.Invalid("a transaction takes no conditions in headers; put them into its field if");
         byte[] body = await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false);
         JsonElement json = JsonFields.Parse(body);
         IdempotencyKey? key = IdempotencyKey.Of(context);
