@@ -83,7 +83,7 @@ internal static class CommandVersions
     /// The newest version of the previous release. A leader switches to it by itself, so the rules of earlier versions
     /// serve only to replay stored logs.
     /// </summary>
-    public const byte Automatic = 9;
+    public const byte Automatic = 10;
 
     private const Operation FirstKeyless = (Operation)30;
     private const Operation LastKeyless = (Operation)99;

@@ -18,10 +18,10 @@ internal static class CommandVersionCommand
     private const byte Newest = CommandVersions.Newest;
 
     private const string ConsequencesOfAutomatic =
-        "Programs before 0.11.0 then refuse the cluster's data. A leader of 0.12.0 makes this switch by itself.";
+        "Programs before 0.12.0 then refuse the cluster's data. A leader of 0.13.0 makes this switch by itself.";
 
     private const string ConsequencesOfNewest =
-        "Replicas then cannot go back to 0.11.0. Its Client backup, Client restore and Recovery refuse the data, and "
+        "Replicas then cannot go back to 0.12.0. Its Client backup, Client restore and Recovery refuse the data, and "
         + "its Loggers refuse the snapshots: they cannot begin at one, and their buckets get no new bases. Its "
         + "workers, change readers and other clients go on.";
 

@@ -57,9 +57,6 @@ internal sealed class VersionSwitch(ReplicaContext replica, TopicState state)
         var command = new StoreCommand(bytes);
         if (command is { Operation: Operation.EnableVersion, View.Delta: >= CommandVersions.Automatic })
             return true;
-        // A Client of the previous release names no version before it joins a shard.
-        if (command.Operation == Operation.ShardChange && IsJoin(command))
-            _version = CommandVersions.Automatic;
         _hasGotCommand = true;
         if (TrySwitch() || (command.Part is StorePart.Keys or StorePart.None && !command.IsTransaction))
             return true;
@@ -92,10 +89,6 @@ internal sealed class VersionSwitch(ReplicaContext replica, TopicState state)
     /// <summary>Once a round of the loop.</summary>
     /// <returns>Whether it has appended a command.</returns>
     public bool Work() => IsBehind && !HoldsWrites && (_hasGotCommand || !IsNew) && TrySwitch();
-
-    private static bool IsJoin(in StoreCommand change) =>
-        KvCommand.Parser.ParseOrNull(change.Bytes) is { } command
-        && ShardStep.Parser.ParseOrNull(command.Shard.Span) is { Kind: ShardStep.Types.Kind.Join };
 
     // Neither a Logger nor a replica that is down holds this switch up, since it ends no promised way back.
     private bool TrySwitch()

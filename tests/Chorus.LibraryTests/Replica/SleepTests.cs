@@ -56,6 +56,7 @@ public sealed class SleepTests
         using MessageWorld world = Start(3);
         ResourceWorld cluster = world.Cluster;
         LetLag(world);
+        CreateTopic(world, ageMicros: 7 * Day);
         world.Do(MessageWorld.Publish("orders", 10));
         Node follower = cluster.Followers[0];
         if (missesRecord)

@@ -36,25 +36,13 @@ public sealed class VersionSwitchTests
         Assert.Equal(Code.Ok, leader.Ask(ResourceWorld.Set("k", 1)).Code);
         Response refusal = leader.Ask(Publish);
         Assert.Equal(Code.Overloaded, refusal.Code);
-        Assert.Contains($"command version 9: {last.Name} does not support", refusal.Message, StringComparison.Ordinal);
+        Assert.Contains($"command version 10: {last.Name} does not support", refusal.Message, StringComparison.Ordinal);
         Assert.Single(leader.Heard.Warnings, line => line.Contains("serves only keys", StringComparison.Ordinal));
 
         last.Replica.Context.Survey.Unsupported = null;
 
         world.RunUntil(() => leader.Ask(Publish).Code == Code.Ok);
         Assert.Equal(CommandVersions.Automatic, VersionOf(leader));
-    }
-
-    [Fact]
-    public void A_command_of_the_newest_version_is_refused_with_the_command_that_switches_it_on()
-    {
-        using var world = new MessageWorld(1);
-
-        Response refusal = world.Cluster.Ask(
-            MessageWorld.Write(new TopicStep { Kind = TopicStep.Types.Kind.ExpireProducers, Topic = "t" }));
-
-        Assert.Equal(Code.Refused, refusal.Code);
-        Assert.EndsWith("Client command-version 10 -yes", refusal.Cure, StringComparison.Ordinal);
     }
 
     [Theory]
@@ -98,7 +86,7 @@ public sealed class VersionSwitchTests
     }
 
     [Fact]
-    public void A_new_cluster_with_an_older_replica_reports_its_true_version_and_can_switch_to_9()
+    public void A_new_cluster_with_an_older_replica_reports_its_true_version_and_can_switch_to_10()
     {
         Guid id = ClusterIds.Draw(CommandVersions.Newest);
         using var world = new MessageWorld(3, prepare: node => node.ClusterId = id);

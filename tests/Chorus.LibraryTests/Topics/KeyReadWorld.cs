@@ -81,6 +81,7 @@ internal sealed class KeyReadWorld : IDisposable
                 Kind = Kind.Publish,
                 Topic = Topic,
                 Partition = partition,
+                KnowsPartitioner = true,
                 Messages = messages.ToByteString(),
             });
         }

@@ -115,6 +115,7 @@ public sealed class RetentionTests : IMessageSink
     public void A_fresh_backup_of_a_topic_that_has_reached_its_age_limit_deserves_no_warning()
     {
         const long Hour = 3_600_000_000;
+        Configure(Kind.Create, new() { AgeMs = TopicLimits.DefaultAgeMs });
         for (int i = 0; i < 10 * 24; i++, _now += Hour)
         {
             Publish(0, 100);

@@ -153,18 +153,6 @@ public sealed class TopicStateTests
     }
 
     [Fact]
-    public void The_status_of_a_leader_reports_producers_that_are_forgotten_early()
-    {
-        using var world = new MessageWorld(voters: 1);
-
-        for (int i = 0; i < Producers.FreeCount; i++)
-            world.Do(Publish($"p{i}", 1));
-
-        world.RunUntil(() => StatusFindings.Of(world.Cluster.Leader.Status())
-            .Any(finding => finding.Kind == FindingCatalogue.DeduplicationShortened));
-    }
-
-    [Fact]
     public void The_file_of_a_partition_that_is_still_to_come_is_not_trimmed()
     {
         var key = new ExtentKey(Write(Publish("", 1)).Results[0].TopicId, 1, 0);

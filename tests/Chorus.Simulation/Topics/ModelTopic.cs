@@ -18,7 +18,7 @@ internal sealed class ModelTopic(string name, ulong id, TopicSettings settings)
     public ModelPartition[] Partitions { get; private set; } =
         [.. Enumerable.Range(0, (int)settings.Partitions).Select(_ => new ModelPartition())];
 
-    /// <summary>The ends of its partitions whenever it has got more of them with command version 10.</summary>
+    /// <summary>The ends of its partitions whenever it has got more of them.</summary>
     public List<ulong[]> Boundaries { get; } = [];
 
     /// <summary>All batches, oldest first.</summary>

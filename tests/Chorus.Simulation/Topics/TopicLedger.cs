@@ -225,8 +225,7 @@ internal sealed class TopicLedger
                 break;
             case Kind.Grow:
                 _seen.NoteIf(topic.Partitions[0].Positions.Count > 0, Situation.TopicGrownWithConsumers);
-                if (_log.Store.Topics.EnabledVersion >= CommandVersions.SafeDefaults)
-                    topic.Boundaries.Add([.. topic.Partitions.Select(partition => partition.End)]);
+                topic.Boundaries.Add([.. topic.Partitions.Select(partition => partition.End)]);
                 topic.Grow(result.TopicId, step.Settings.Partitions);
                 break;
             case Kind.Commit:
@@ -256,8 +255,7 @@ internal sealed class TopicLedger
                 _offsets.Remove((stream, (long)step.Offset + 1));
                 break;
             case Kind.Delete:
-                if (step.Seen is not null && _log.Store.Topics.EnabledVersion >= CommandVersions.SafeDefaults
-                    && step.Seen.Published != (ulong)topic.Partitions.Sum(one => (long)one.End))
+                if (step.Seen is not null && step.Seen.Published != (ulong)topic.Partitions.Sum(one => (long)one.End))
                     throw new Violation("a deletion takes only what was seen", $"{step} succeeds");
                 topic.IsDeleted = _byName.Remove(topic.Name);
                 Array.ForEach(topic.Partitions, one => one.First = one.FirstOriginal = one.End);
@@ -288,12 +286,9 @@ internal sealed class TopicLedger
     {
         ulong id = result.TopicId;
         _seen.NoteIf(_byId.Values.Any(former => former.Name == step.Topic), Situation.TopicCreatedAgain);
-        bool hasSafeDefaults = _log.Store.Topics.EnabledVersion >= CommandVersions.SafeDefaults;
-        if (hasSafeDefaults && result.Partitioner != Partitioner.Murmur2)
+        if (result.Partitioner != Partitioner.Murmur2)
             throw new Violation("a new topic hashes keys as Kafka does", $"{step.Topic} gets {result.Partitioner}");
         TopicSettings settings = step.Settings is not null ? SettingsOf(step) : new() { Partitions = 1 };
-        if (step.Settings is null && !hasSafeDefaults)
-            (settings.AgeMs, settings.Bytes) = (TopicLimits.DefaultAgeMs, TopicLimits.DefaultBytes);
         TopicSettings actual = _log.Store.Topics.Find(step.Topic)!.Settings;
         if (step.Settings is null && (actual.AgeMs, actual.Bytes) != (settings.AgeMs, settings.Bytes))
             throw new Violation("a new topic has the default limits", $"{step.Topic} gets {actual}");

@@ -90,28 +90,26 @@ public sealed class CommandVersionTests : IDisposable
     [InlineData(6, JobFormats.Directory)]
     [InlineData(8, ReopenFormats.Directory)]
     [InlineData(9, FifoFormats.Directory)]
-    public void An_upgraded_cluster_switches_to_9_by_itself_and_to_10_only_when_told(int set, string directory)
+    [InlineData(10, DefaultsFormats.Directory)]
+    public void An_upgraded_cluster_switches_to_10_by_itself_and_to_11_only_when_told(int set, string directory)
     {
         string data = StoredFormats.Copy(set, directory, _folder.Path);
         using (var replica = new RunningReplica(FormatsWriter.Founder, data))
         {
-            Assert.Equal(0, Run(replica, "topic", "create", "in-order"));
-            Assert.Equal(0, Run(replica, "consumer", "set", "in-order", "ledger", "-fifo"));
-            Assert.NotEqual(0, Run(replica, "topic", "set", "in-order", "-partitions", "2"));
-            Assert.Contains("has the FIFO queue ledger", _program.Error, StringComparison.Ordinal);
+            Assert.Equal(0, Run(replica, "topic", "create", "new"));
             Assert.Equal(0, Run(replica, "command-version", "5", "-yes"));
-            Assert.Equal("command version 9\n", _program.Out);
+            Assert.Equal("command version 10\n", _program.Out);
             Run(replica, "doctor");
-            Assert.Contains("command version 9; Client command-version 10", _program.Out, StringComparison.Ordinal);
+            Assert.Contains("command version 10; Client command-version 11", _program.Out, StringComparison.Ordinal);
 
-            Assert.Equal(2, Run(replica, "command-version", "10"));
-            Assert.Contains("cannot go back to 0.11.0", _program.Error, StringComparison.Ordinal);
-            Assert.Equal(0, Run(replica, "command-version", "10", "-yes"));
+            Assert.Equal(2, Run(replica, "command-version", "11"));
+            Assert.Contains("cannot go back to 0.12.0", _program.Error, StringComparison.Ordinal);
+            Assert.Equal(0, Run(replica, "command-version", "11", "-yes"));
         }
         using var restarted = new RunningReplica(FormatsWriter.Founder, data);
         Assert.Equal(0, Run(restarted, "set", "k", "v"));
         Assert.Equal(0, Run(restarted, "command-version"));
-        Assert.Equal("command version 10\n", _program.Out);
+        Assert.Equal("command version 11\n", _program.Out);
     }
 
     [Fact]
@@ -144,17 +142,6 @@ public sealed class CommandVersionTests : IDisposable
     }
 
     [Fact]
-    public async Task A_join_that_names_no_version_leaves_the_store_its_way_back()
-    {
-        using var shard = new RunningReplica("b", Path.Combine(_folder.Path, "b"));
-        await using ChorusClient client = Connect(shard);
-
-        await client.WriteAsync(ShardCommand.Encode(new ShardStep { Kind = ShardStep.Types.Kind.Join }));
-
-        Assert.Equal(CommandVersions.Automatic, (await shard.StatusAsync())!.EnabledCommandVersion);
-    }
-
-    [Fact]
     public async Task A_cluster_with_a_newer_version_joins_only_after_the_store_has_switched()
     {
         using var home = new RunningReplica("a", Path.Combine(_folder.Path, "a"));
@@ -167,8 +154,8 @@ public sealed class CommandVersionTests : IDisposable
 
         Assert.NotEqual(0, Run(home, "shards", "join", "b", shard.ClientAddress));
 
-        Assert.Contains("Client command-version 10 -yes", _program.Error, StringComparison.Ordinal);
-        Assert.Equal(0, Run(home, "command-version", "10", "-yes"));
+        Assert.Contains("Client command-version 11 -yes", _program.Error, StringComparison.Ordinal);
+        Assert.Equal(0, Run(home, "command-version", "11", "-yes"));
         Assert.Equal(0, Run(home, "shards", "join", "b", shard.ClientAddress));
     }
 

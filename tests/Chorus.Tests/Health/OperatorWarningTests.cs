@@ -43,12 +43,12 @@ public sealed class OperatorWarningTests : IDisposable
         Assert.True((await replica.Caller.WriteAsync(CommandVersions.Enable(CommandVersions.Automatic))).IsOk);
 
         Waiting.Poll(
-            () => _shell.Program.Run("command-version", "10") == 2
+            () => _shell.Program.Run("command-version", "11") == 2
                 && _shell.Program.Error.Contains("the Logger log runs version"),
             "the older Logger is named");
 
         logger.Stop();
-        _shell.Run("command-version 10 -yes");
+        _shell.Run("command-version 11 -yes");
         Assert.Contains("the Logger log does not report its version", _shell.Program.Error);
     }
 

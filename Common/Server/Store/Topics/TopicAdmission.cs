@@ -13,7 +13,6 @@ internal sealed class TopicAdmission(ReplicaContext replica, TopicState state, T
 {
     private readonly PendingTopicWrites _pending = new();
     private readonly SizeAdmission _sizes = new(replica, state, service.Cleaner.Rounds);
-    private readonly GrowthAdmission _growths = new(replica.Responder, state);
 
     /// <inheritdoc/>
     public bool Admits(in ReplyTarget target, ReadOnlySpan<byte> command, byte version, int recordBytes)
@@ -30,7 +29,7 @@ internal sealed class TopicAdmission(ReplicaContext replica, TopicState state, T
         if (!service.Admits(target, command))
             return false;
         lock (state.Lock)
-            return _growths.Admits(target, read) && _sizes.Admits(target, read);
+            return _sizes.Admits(target, read);
     }
 
     /// <inheritdoc/>

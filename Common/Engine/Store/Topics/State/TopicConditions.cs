@@ -41,7 +41,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
     }
 
     /// <summary>Refuses more partitions for a compacted topic that has messages.</summary>
-    public static TopicReply? CheckCompactedGrowth(Topic topic) =>
+    private static TopicReply? CheckCompactedGrowth(Topic topic) =>
         topic.IsCompacted && topic.Partitions.Any(partition => partition.First < partition.End)
             ? Fail(Failure.Compacted, $"topic {topic.Name} is or was compacted, and with more partitions a newer "
                 + "message or a tombstone would no longer remove the older ones of its key; copy the messages to a new "
