@@ -8,6 +8,8 @@ namespace Chorus.Client.Cluster;
 internal static partial class HostFile
 {
     private const int TitleLinesMax = 2;
+    private const string HostTitle = "((ssh[ _-]?)?host(s|[ _-]?name)?|machine|server|name)";
+    private const string AddressTitle = "(ip[ _-]?address|ip|address)";
     private const string Form = "Write one machine on each line: HOST or USER@HOST, then its address if that differs";
 
     /// <summary>Reads the file that a flag names, relative to a folder.</summary>
@@ -36,6 +38,8 @@ internal static partial class HostFile
             .FindIndex(line => Header().IsMatch(string.Join(' ', line.Fields)));
         foreach ((int number, string title, _) in lines.Take(header))
             warn($"{name}:{number}: ignoring '{title}' above the names of the columns");
+        bool isAddressFirst = header >= 0
+            && Header().Match(string.Join(' ', lines[header].Fields)).Groups["reversed"].Success;
         lines = lines[(header + 1)..];
         if (header < 0 && lines is [var only] && IsList(only.Text, only.Fields))
             throw ChorusException.Usage($"{name}:{only.Number}: '{only.Text}' may be several machines", Form);
@@ -44,6 +48,8 @@ internal static partial class HostFile
         List<ClusterHost> hosts = [];
         foreach ((int number, _, string[] fields) in lines)
         {
+            if (isAddressFirst && fields.Length > 1)
+                (fields[0], fields[1]) = (fields[1], fields[0]);
             hosts.Add(HostOf(fields, $"{name}:{number}"));
             if (fields.Length > 2)
                 warn($"{name}:{number}: ignoring '{string.Join(' ', fields[2..])}' after the host and its address");
@@ -87,7 +93,7 @@ internal static partial class HostFile
     private static partial Regex Field();
 
     [GeneratedRegex(
-        @"^((ssh_?)?host(s|_?name)?|machine|server|name) (ip|address|ip[ _]?address)\b(?![.:-])|^host(s|name)$",
+        $"^({HostTitle} {AddressTitle}|(?<reversed>{AddressTitle} {HostTitle}))( |$)|^(host(s|name)|{AddressTitle})$",
         RegexOptions.IgnoreCase)]
     private static partial Regex Header();
 }

@@ -32,6 +32,8 @@ public sealed class ClusterFileTests : IDisposable
     [InlineData("\uFEFFa # first\r\n\r\nme@b\t10.0.0.2#second\r\n")]
     [InlineData("[servers]\ra\rme@b\u00A010.0.0.2\r")]
     [InlineData("Host,Address\n\"a\",\n,\n\"me@b\", \"10.0.0.2\"\n")]
+    [InlineData("address,host\n,a\n10.0.0.2,me@b\n")]
+    [InlineData("IP Address;Host name\na;a\n10.0.0.2;me@b\n")]
     public void Host_files_are_read_as_people_write_them(string text)
     {
         Assert.Equal([new("a", "a"), new("me@b", "10.0.0.2")], HostFile.Parse(text, "hosts", _notes.Add));
