@@ -157,6 +157,7 @@ internal sealed class Repl(
             return false;
         if (IsBlank(words))
             return true;
+        DropEndOfFlags(words);
         if (words is not [string name, string subject, ..])
             return false;
         bool isPublish = name is "publish" or "pub";
@@ -200,6 +201,25 @@ internal sealed class Repl(
     private TopicStep? PublishOf(List<string> words) =>
         words is ["publish" or "pub", .. var rest] ? TopicWords.Step(["publish", .. rest], text) : null;
 
+    // The shell needs -- before an argument that begins with a hyphen. Here it is dropped where it is one word too
+    // many, so that it can still be a key or a value.
+    private static void DropEndOfFlags(List<string> words)
+    {
+        int arguments = words switch
+        {
+            ["get", _, "-details"] or ["cas", _, _, _, "-new"] => 0,
+            ["incr", "--", string last] => long.TryParse(last, CultureInfo.InvariantCulture, out _) ? 0 : 1,
+            ["get" or "delete" or "del" or "ls" or "keys", ..] => 1,
+            ["set" or "put" or "incr", ..] => 2,
+            ["publish" or "pub", _, _, _] => 2,
+            ["cas", ..] => 3,
+            _ => 0,
+        };
+        int place = words.IndexOf("--");
+        if (place > 0 && place <= arguments && words.Count == arguments + 2)
+            words.RemoveAt(place);
+    }
+
     private static bool IsBlank(List<string> words) => words.Count == 0 || words[0].StartsWith('#');
 
     private async ValueTask FinishAsync(StartedCommand command)
@@ -233,6 +253,7 @@ internal sealed class Repl(
             throw ChorusException.Usage(error);
         if (IsBlank(words))
             return ExitCodes.Ok;
+        DropEndOfFlags(words);
         if (PublishOf(words) is { } step)
             return await Publishes.PublishAloneAsync(step).ConfigureAwait(false);
         return await (TryStartOnKey(words)?.FinishAsync() ?? TryRunTopics(_topics, words) ?? RunWordsAsync(words))

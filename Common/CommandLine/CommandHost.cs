@@ -187,11 +187,17 @@ internal static class CommandHost
         if (!isFlag && nearest is null && RelatedCommands(command, name) is { Length: > 0 } related)
             return ChorusException.Usage($"{what}; did you mean {string.Join(" or ", related)}?", HelpHint(parsed));
         string message = nearest is null ? what : $"{what}; did you mean '{(isFlag ? "-" : "")}{nearest}'?";
-        string hint = isFlag && command.Arguments.Count > 0
+        string hint = isFlag && MayBeData(parsed, token)
             ? $"Write -- before an argument that begins with a hyphen. {HelpHint(parsed)}"
             : HelpHint(parsed);
         return ChorusException.Usage(message, hint);
     }
+
+    // Whether the command would be complete with this word as an argument that can begin with a hyphen. Names cannot.
+    private static bool MayBeData(ParseResult parsed, string word) => parsed.UnmatchedTokens.Count == 0
+        && parsed.CommandResult.Children.OfType<ArgumentResult>().Any(argument =>
+            argument.Argument.Name is not ("TOPIC" or "NAME" or "ID")
+            && argument.Tokens.Any(token => token.Value == word));
 
     private static string[] RelatedCommands(Command command, string name) =>
         CommandHelp.SuggestionFor(command, name) is { } suggested

@@ -38,6 +38,17 @@ public sealed class CommandTests : IDisposable
         Assert.Contains("unknown flag '-server'", _program.Error, StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData("consumer pause -key")]
+    [InlineData("consumer pause orders billing -key k")]
+    [InlineData("get -key k")]
+    public void A_flag_that_cannot_be_an_argument_gets_no_advice_about_hyphens(string line)
+    {
+        Assert.Equal(2, _program.Run(line.Split(' ')));
+        Assert.Contains("unknown flag '-key'", _program.Error, StringComparison.Ordinal);
+        Assert.DoesNotContain("Write --", _program.Error, StringComparison.Ordinal);
+    }
+
     [Fact]
     public void A_value_that_is_no_text_comes_out_byte_by_byte()
     {
@@ -98,7 +109,7 @@ public sealed class CommandTests : IDisposable
     [InlineData("did you mean 'status'?", "debug")]
     [InlineData("did you mean 'members add' or 'shards join'?", "join")]
     [InlineData("did you mean 'members remove' or 'shards leave'?", "leave")]
-    [InlineData("unknown flag '-acked'. Write --", "verify", "-acked", "f")]
+    [InlineData("unknown flag '-acked'. See", "verify", "-acked", "f")]
     [InlineData("did you mean '-clients'?", "-clinets", "5")]
     [InlineData("no command given", "")]
     [InlineData("unknown format 'xml'", "get", "a", "-o", "xml")]

@@ -37,6 +37,16 @@ public sealed class PipedLineTests(PipedLineTests.Server server) : IClassFixture
     }
 
     [Fact]
+    public void The_repl_takes_the_two_hyphens_that_the_shell_needs()
+    {
+        const string Lines = "incr hyphens -- -3\nset -- -a -b\nget -- -a\nset hyphens --\nget hyphens\n";
+
+        Assert.Equal(0, Run(Store.Program, Lines, "repl"));
+
+        Assert.Equal("-3\nOK\n-b\nOK\n--\n", Store.Program.Out);
+    }
+
+    [Fact]
     public void The_lines_for_a_key_keep_their_order_in_a_script_that_is_longer_than_the_window()
     {
         const int Keys = 40, Count = 2_400;
