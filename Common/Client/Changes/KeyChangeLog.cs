@@ -265,7 +265,8 @@ public sealed class KeyChangeLog
                 {
                     // A replica that does not know its store yet looks like one of another cluster.
                     bool mayBeOneStore = found.Any(status => status.MayBeSharded)
-                        && found.Any(status => !status.IsSharded);
+                        && found.Any(status => !status.IsSharded)
+                        && !await IsAnyUnshardedAsync(client, found, cancellation).ConfigureAwait(false);
                     disagreeSince ??= Stopwatch.GetTimestamp();
                     if (mayBeOneStore && Stopwatch.GetElapsedTime(disagreeSince.Value) < UnavailableAfter)
                         continue;
@@ -299,6 +300,22 @@ public sealed class KeyChangeLog
             isReported = true;
             Report(outage ?? Explain(servers, answers));
         }
+    }
+
+    // A follower's log may end before the sharding, so only its leader can tell that a cluster is no group of a store.
+    private static async Task<bool> IsAnyUnshardedAsync(
+        ChorusClient client, Status[] found, CancellationToken cancellation)
+    {
+        foreach (Status status in found.Where(status => !status.IsSharded))
+        {
+            if (status.Members.FirstOrDefault(one => one.Member.Id == status.Leader)?.Member is not { } member)
+                continue;
+            ClientResult answer = await client.AskStatusAsync(member.ClientAddress, cancellation).ConfigureAwait(false);
+            if (answer.IsOk && Status.Parser.ParseFrom(answer.Payload.Span) is { MayBeSharded: false } leader
+                && leader.ClusterId == status.ClusterId)
+                return true;
+        }
+        return false;
     }
 
     private KvClient Connect(Cluster cluster) =>

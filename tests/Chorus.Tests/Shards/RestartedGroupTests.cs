@@ -100,6 +100,24 @@ public sealed class RestartedGroupTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
+    public async Task A_cluster_without_shards_beside_the_store_is_refused_at_once()
+    {
+        var other = new Status { ClusterId = ByteString.CopyFrom(Guid.NewGuid().ToByteArray()), Leader = "far" };
+        (other.AppliedIndex, other.LastIndex) = (9, 9);
+        using var leader = new FakeServer(_ => null, status: other.Clone());
+        other.Members.Add(new MemberStatus { Member = new() { Id = "far", ClientAddress = leader.Address } });
+        using var follower = new FakeServer(_ => null, status: other);
+        var log = new KeyChangeLog($"{_store.Home.ClientAddress},{follower.Address}")
+        {
+            UnavailableAfter = TimeSpan.FromDays(1),
+        };
+
+        ArgumentException refusal = await Assert.ThrowsAsync<ArgumentException>(() => ReadTheKeyAsync(log));
+
+        Assert.EndsWith("list servers of one cluster only", refusal.Message);
+    }
+
+    [Fact]
     public async Task An_outage_before_the_restart_does_not_shorten_the_wait_for_two_groups()
     {
         Status second = await FollowerOfAsync(_store["b"].ClientAddress);
