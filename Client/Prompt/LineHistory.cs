@@ -1,3 +1,4 @@
+using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Prompt;
@@ -84,6 +85,8 @@ internal sealed class LineHistory
         {
             Directory.CreateDirectory(folder);
             using var file = new FileStream(_path, options);
+            if (file.SafeFileHandle.Type == FileHandleType.RegularFile)
+                PrivatePaths.Close(file.SafeFileHandle, _path);
             if (file.CanSeek && file.Length <= FileBytesMax)
                 use(file);
         }

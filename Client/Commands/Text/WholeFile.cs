@@ -27,8 +27,9 @@ internal sealed class WholeFile : IDisposable
         Writer = new StreamWriter(_file, bufferSize: BufferChars) { NewLine = "\n" };
         if (_temporary is not null && old.Exists && !OperatingSystem.IsWindows())
             File.SetUnixFileMode(_temporary, old.UnixFileMode);
-        if (isPrivate && _temporary is not null)
-            PrivatePaths.Close(_temporary);
+        // A device such as /dev/null must stay open to all.
+        if (isPrivate && _file.SafeFileHandle.Type == FileHandleType.RegularFile)
+            CloseToOthers();
     }
 
     public StreamWriter Writer { get; }
@@ -78,5 +79,20 @@ internal sealed class WholeFile : IDisposable
         _file.Dispose();
         if (_temporary is not null)
             File.Delete(_temporary);
+    }
+
+    private void CloseToOthers()
+    {
+        try
+        {
+            PrivatePaths.Close(_file.SafeFileHandle, _path);
+        }
+        catch (UnauthorizedAccessException error)
+        {
+            Dispose();
+            throw ChorusException.Failed(
+                "access_denied", $"{_path} is open to all accounts, and belongs to another, so it cannot be closed",
+                "Name a new file, or have its owner close it with chmod o=", error);
+        }
     }
 }

@@ -1,3 +1,5 @@
+using Microsoft.Win32.SafeHandles;
+
 namespace Chorus.Common.Log;
 
 /// <summary>
@@ -68,13 +70,27 @@ internal static class PrivatePaths
     {
         if (OperatingSystem.IsWindows())
             return;
-        UnixFileMode mode = File.GetUnixFileMode(path);
+        if (ClosedMode(File.GetUnixFileMode(path), path) is { } closed)
+            File.SetUnixFileMode(path, closed);
+    }
+
+    /// <summary>The same for an open file, to which its path may be only a link.</summary>
+    /// <exception cref="UnauthorizedAccessException">It is open, and belongs to another account.</exception>
+    public static void Close(SafeFileHandle file, string path)
+    {
+        if (!OperatingSystem.IsWindows() && ClosedMode(File.GetUnixFileMode(file), path) is { } closed)
+            File.SetUnixFileMode(file, closed);
+    }
+
+    // Null if the mode stays.
+    private static UnixFileMode? ClosedMode(UnixFileMode mode, string path)
+    {
         if ((mode & Others) == UnixFileMode.None)
-            return;
+            return null;
         string parent = Path.GetDirectoryName(Path.TrimEndingDirectorySeparator(Path.GetFullPath(path))) ?? path;
         bool isShared = mode.HasFlag(UnixFileMode.SetGroup) || SharedMode(parent) != UnixFileMode.None;
         UnixFileMode removed = isShared ? Others : Others | Group | UnixFileMode.GroupExecute;
-        File.SetUnixFileMode(path, mode & ~removed);
+        return mode & ~removed;
     }
 
     private static UnixFileMode SharedMode(string folder)

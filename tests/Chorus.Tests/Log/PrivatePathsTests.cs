@@ -76,6 +76,31 @@ public sealed class PrivatePathsTests : IDisposable
         Assert.Equal(Mode(after), File.GetUnixFileMode(In("export")));
     }
 
+    [LinuxTheory]
+    [InlineData("export")]
+    [InlineData("link")]
+    public void An_export_closes_a_file_that_it_fills_in_place(string name)
+    {
+        File.WriteAllText(In("export"), "");
+        File.SetUnixFileMode(In("export"), Mode("644"));
+        File.CreateSymbolicLink(In("link"), In("export"));
+
+        Export(In(name));
+
+        Assert.Equal(Mode("600"), File.GetUnixFileMode(In("export")));
+    }
+
+    [LinuxFact]
+    public void An_export_leaves_the_mode_of_a_pipe_as_it_is()
+    {
+        System.Diagnostics.Process.Start("mkfifo", ["-m", "666", In("pipe")]).WaitForExit();
+        using var reader = new FileStream(In("pipe"), FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite);
+
+        Export(In("pipe"));
+
+        Assert.Equal(Mode("666"), File.GetUnixFileMode(In("pipe")));
+    }
+
     [LinuxFact]
     public void Data_in_a_folder_that_may_hold_other_things_is_closed_file_by_file()
     {
