@@ -115,7 +115,7 @@ internal sealed class LoggerCommand
             FollowsShards = parsed.GetValue(_shards),
             AdvertisedHost = parsed.GetValue(_advertise),
             Chaos = parsed.GetValue(_chaos),
-            Tokens = TrustedTokens.RuleOf(parsed, _auth, HasUnprotectedPorts(parsed)),
+            Tokens = TokenRuleOf(parsed),
         },
         Settings = StartSettings.Read(parsed),
         Format = parsed.GetValue(_format),
@@ -135,8 +135,8 @@ internal sealed class LoggerCommand
         Quiet = parsed.IsOnUnless(_quiet, _verbose),
     };
 
-    private bool HasUnprotectedPorts(ParseResult parsed) =>
-        (HttpPortsOf(parsed).Count > 0 || KafkaPortsOf(parsed).Count > 0) && _tls.Read(parsed)?.ClientCa is null;
+    private TokenRule TokenRuleOf(ParseResult parsed) => TrustedTokens.RuleOf(
+        parsed, _auth, HttpPortsOf(parsed).Count > 0 || KafkaPortsOf(parsed).Count > 0, _tls.Read(parsed));
 
     private LoggerCluster[] ClustersOf(ParseResult parsed)
     {

@@ -18,8 +18,11 @@ internal sealed partial class LoggerKeyrings : IDisposable
     public LoggerKeyrings(LoggerOptions options, ILoggerFactory loggers)
     {
         _ids = [.. options.Host.Clusters.Select(cluster => cluster.Id)];
-        foreach (LoggerCluster cluster in options.Host.Clusters)
-            KeyringMarker.Check(cluster.Folder, usesKeys: options.Keyrings.Count > 0, options.Host.Tokens);
+        foreach ((int index, LoggerCluster cluster) in options.Host.Clusters.Index())
+        {
+            string? keyring = options.Keyrings.ElementAtOrDefault(options.Keyrings.Count == 1 ? 0 : index)?.Folder;
+            KeyringMarker.Check(cluster.Folder, keyring, options.Host.Tokens);
+        }
         CheckOrder(options);
         Keyring[] keyrings = [.. options.Keyrings.Select(choice => Keyring.Open(choice.Folder, choice.KeyName))];
         CheckRecordings(options.Host.Clusters, keyrings);

@@ -54,7 +54,7 @@ internal sealed record LoggerOptions
     public bool OnlyChecks { get; init; }
 
     /// <summary>Whether those ports require a token.</summary>
-    public bool RequiresTokens => Host.Tokens is TokenRule.Implied or TokenRule.Required;
+    public bool RequiresTokens => Host.Tokens is not (TokenRule.Unneeded or TokenRule.Waived);
 
     /// <summary>File of the CPU trace; null: none.</summary>
     public string? CpuProfile { get; init; }

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Chorus.Common.Health;
 using Chorus.Common.Hosting;
 
 namespace Chorus.Client.Cluster;
@@ -44,6 +45,17 @@ internal sealed class GroupClient(ClusterTarget target, ClusterPlan plan, int gr
     {
         ProgramResult result = await TryAsync(["command-version"], StatusSeconds).ConfigureAwait(false);
         return result.IsOk ? (int?)Parse(result.Output)?["enabled"] : null;
+    }
+
+    /// <summary>What <c>doctor</c> finds of some kinds; nothing if the group does not respond.</summary>
+    public async Task<IEnumerable<Finding>> DiagnoseAsync(params FindingKind[] kinds)
+    {
+        ProgramResult result = await TryAsync(["doctor"], StatusSeconds).ConfigureAwait(false);
+        return
+            from finding in Parse(result.Output)?["findings"]?.AsArray().OfType<JsonNode>() ?? []
+            from kind in kinds
+            where (string?)finding["code"] == kind.Code
+            select kind.Of($"{finding["message"]}", $"{finding["cure"]}");
     }
 
     /// <summary>Removes those members that the leader lists, and whose names meet a condition.</summary>

@@ -181,7 +181,7 @@ internal sealed class ReplicaFlags
             AppliesOnThread = logFolder is not null,
             Snapshots = SnapshotsOf(parsed),
             Raft = TimesOf(parsed),
-            Tokens = TrustedTokens.RuleOf(parsed, _auth, hasPorts && tls?.ClientCa is null),
+            Tokens = TrustedTokens.RuleOf(parsed, _auth, hasPorts, tls),
         };
         host = NodeAddresses.OfMachine.Derive(host, parsed.GetValue(_raft), parsed.GetValue(_port));
         return new ReplicaProcessOptions

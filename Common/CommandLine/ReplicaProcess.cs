@@ -159,7 +159,7 @@ internal sealed record ReplicaProcessOptions
     internal IReadOnlyList<Protocol.AdvertisedPort> OtherPorts { get; init; } = [];
 
     /// <summary>Whether the HTTP and memcached ports require a token.</summary>
-    internal bool RequiresTokens => Host.Tokens is TokenRule.Implied or TokenRule.Required;
+    internal bool RequiresTokens => Host.Tokens is not (TokenRule.Unneeded or TokenRule.Waived);
 
     /// <summary>
     /// Starts what runs beside the loop, such as a web server, before the loop begins; it is disposed behind its end.

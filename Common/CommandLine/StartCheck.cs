@@ -17,7 +17,7 @@ internal static class StartCheck
         if (!host.InMemory && IdentityIn(host.DataDirectory) is { } identity)
             ReplicaHost.CheckStateBase(host, identity.ClusterId, identity.StateBase);
         if (!host.InMemory)
-            KeyringMarker.Check(host.DataDirectory, host.UsesKeys, host.Tokens);
+            KeyringMarker.Check(host.DataDirectory, host.KeyringFolder, host.Tokens);
         return Run([host.Keys ?? Keyring.OfProcess(host.Id)], [tls]);
     }
 
@@ -31,6 +31,7 @@ internal static class StartCheck
             if (keys is null)
                 continue;
             _ = keys.ReadServerSecret();
+            TrustedKeys.RequireRoles(keys.Folder);
             context.Guard(keys);
         }
         foreach (TlsFiles files in certificates.OfType<TlsFiles>())

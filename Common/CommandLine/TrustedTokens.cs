@@ -50,14 +50,15 @@ internal sealed partial class TrustedTokens : IDisposable
     public static FlagOption<bool> NewFlag() => Flag.Switch(
         "auth",
         "require a token from the keyring at the HTTP, memcached and Kafka ports, except for /livez and /readyz "
-            + "(default: on with -keyring, unless -tls-client-ca protects them; -auth=false leaves them open)");
+            + "(default: on with -keyring; -auth=false leaves them open)");
 
     /// <summary>Reads <c>-auth</c>.</summary>
     /// <param name="parsed">The command line.</param>
     /// <param name="flag">The flag.</param>
-    /// <param name="hasPorts">Whether the server opens a port that client certificates do not protect.</param>
+    /// <param name="hasPorts">Whether the server opens a port for HTTP, Kafka or memcached.</param>
+    /// <param name="tls">Its certificates.</param>
     /// <exception cref="ChorusException">It is set without a keyring.</exception>
-    public static TokenRule RuleOf(ParseResult parsed, FlagOption<bool> flag, bool hasPorts)
+    public static TokenRule RuleOf(ParseResult parsed, FlagOption<bool> flag, bool hasPorts, TlsFiles? tls)
     {
         if (parsed.GetValue(flag))
         {
@@ -68,7 +69,9 @@ internal sealed partial class TrustedTokens : IDisposable
         if (parsed.GetResult(flag) is { Implicit: false }
             || Flag.FromVariable(parsed.CommandResult, flag.Variable) is not null)
             return TokenRule.Waived;
-        return Keyring.IsChosen && hasPorts ? TokenRule.Implied : TokenRule.Unneeded;
+        if (!Keyring.IsChosen || !hasPorts)
+            return TokenRule.Unneeded;
+        return tls?.ClientCa is null ? TokenRule.Implied : TokenRule.ImpliedBesideCertificates;
     }
 
     /// <summary>The tokens of a keyring; null without <c>-auth</c>.</summary>
@@ -167,8 +170,7 @@ internal sealed class TrustedToken(TokenFile file) : TrustedEntry
     public string Hash => file.Hash;
 
     /// <summary>Its owner and rights.</summary>
-    public Principal Caller { get; } =
-        new(file.Name, file.Grant.RoleName, file.Grant.Prefixes, hasToken: true, file.Grant.Consumed);
+    public Principal Caller { get; } = file.Grant.HeldBy(file.Name, hasToken: true);
 
     public override string Description => Caller.Description;
 

@@ -1,4 +1,3 @@
-using System.Text;
 using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 
 namespace Chorus.Common.Protocol;
@@ -31,11 +30,14 @@ internal enum Rights
     /// <summary>Joins consumers, commits offsets and settles jobs; see <see cref="ConsumerRights"/>.</summary>
     Consume = 64,
 
+    /// <summary>Joins the cluster without a vote.</summary>
+    Observe = 128,
+
     /// <summary>Feed and state transfer, which hold every key.</summary>
     Log = Read | AllKeys,
 
     /// <summary>An operation that <see cref="Permissions"/> does not list. Only members have all this.</summary>
-    Unlisted = Status | Read | Consume | Write | AllKeys | Administer | Member,
+    Unlisted = Status | Read | Consume | Write | AllKeys | Administer | Member | Observe,
 }
 
 /// <summary>
@@ -85,6 +87,10 @@ internal static class Permissions
             or KvEdit.Subtract or KvEdit.Touch or KvEdit.Expire => Rights.Write,
         _ => Rights.Unlisted,
     };
+
+    /// <summary>A fetch at a Logger, in addition to the request that carries it.</summary>
+    public static Rights OfArchive(ArchiveAction action) =>
+        action == ArchiveAction.NoAction ? Rights.Read : Rights.Administer;
 
     /// <summary>A message at the transfer port, by the name of its type.</summary>
     public static Rights OfTransfer(string type) => type switch
@@ -155,7 +161,7 @@ internal static class Permissions
         if (!isKeyValue)
             return caller.Check(needed |= Rights.AllKeys);
         if (field == Request.WatchFieldNumber)
-            return caller.Check(needed) ?? (caller.Covers(body) ? null : caller.OutsidePrefixes);
+            return caller.Check(needed, Resource.Key(body));
         var command = new StoreCommand(body);
         // A newer leader may understand it, so it must not be passed on.
         if (command.Part == StorePart.None)
@@ -174,51 +180,58 @@ internal static class Permissions
             needed = ConsumerRights.OfSteps(parsed.Steps);
         if (TopicCommand.HasStepOf(command, StepSender.Members))
             needed |= Rights.Member;
-        bool isCovered = true;
+        if (command.Operation == Operation.Edit)
+        {
+            for (var steps = new KvEditReader(body); steps.Read();)
+                needed |= OfEdit(steps.Step.Edit);
+        }
+        if (caller.Check(needed) is { } denial)
+            return denial;
+        if (!caller.IsLimited)
+            return null;
+        return CheckKeys(caller, command, body, needed) ?? CheckNames(caller, command, needed);
+    }
+
+    private static Denial? CheckKeys(Principal caller, in StoreCommand command, ReadOnlySpan<byte> body, Rights needed)
+    {
         if (command.Operation == Operation.Edit)
         {
             for (var steps = new KvEditReader(body); steps.Read();)
             {
-                needed |= OfEdit(steps.Step.Edit);
-                isCovered &= caller.Covers(steps.Step.Key);
+                if (caller.Check(needed, Resource.Key(steps.Step.Key)) is { } denial)
+                    return denial;
             }
+            return null;
         }
-        else if (!caller.Has(Rights.AllKeys))
+        for (var fields = new WireReader(body); fields.Read();)
         {
-            for (var fields = new WireReader(body); fields.Read();)
-            {
-                if (fields is { Field: KvCommand.MoreKeysFieldNumber, IsDelimited: true })
-                    isCovered &= caller.Covers(fields.Bytes);
-            }
+            if (fields is { Field: KvCommand.MoreKeysFieldNumber, IsDelimited: true }
+                && caller.Check(needed, Resource.Key(fields.Bytes)) is { } denial)
+                return denial;
         }
-        return caller.Check(needed) ?? (isCovered ? CheckNames(caller, command, needed) : caller.OutsidePrefixes);
+        return null;
     }
 
     // Each step is judged alone, so that one command can commit in a topic that the caller only consumes, and write to
     // the caller's own keys and topics.
     private static Denial? CheckNames(Principal caller, in StoreCommand command, Rights needed)
     {
-        if (!caller.IsLimited)
-            return null;
         // Malformed steps name no topic, and the leader refuses them.
         if (command.ReadTopicSteps() is not { } parsed)
-            return CheckFirstName(caller, command, needed);
+            return caller.Check(needed, FirstNameOf(command));
         foreach (TopicStep step in parsed.Steps)
         {
-            Rights ofStep = caller.Consumed.Count > 0 ? ConsumerRights.OfStep(step, parsed.Steps) : needed;
-            if (caller.CheckTopic(Encoding.UTF8.GetBytes(step.Topic), ofStep) is { } denial)
+            if (caller.Check(ConsumerRights.OfStep(step, parsed.Steps), ConsumerRights.ResourceOf(step)) is { } denial)
                 return denial;
         }
         // The name at the head of a TOPIC_WRITE only routes it.
-        return CheckFirstName(caller, command, Rights.Consume);
+        return caller.Check(Rights.Consume, FirstNameOf(command));
     }
 
-    private static Denial? CheckFirstName(Principal caller, in StoreCommand command, Rights onTopic)
+    private static Resource FirstNameOf(scoped in StoreCommand command)
     {
         if (command.Operation is not (Operation.TopicWrite or Operation.TopicQuery or Operation.TopicFetch))
-            return caller.Covers(command.Key) ? null : caller.OutsidePrefixes;
-        if (command.IsListing)
-            return caller.CoversTopicListing(command.Key) ? null : caller.OutsidePrefixes;
-        return caller.CheckTopic(command.Key, onTopic);
+            return Resource.Key(command.Key);
+        return command.IsListing ? Resource.TopicListing(command.Key) : Resource.Topic(command.Key);
     }
 }

@@ -2,17 +2,18 @@ using System.Text;
 
 namespace Chorus.Common.Protocol;
 
-/// <summary>An authenticated caller: the owner of a CURVE key or of a token. Immutable.</summary>
+/// <summary>
+/// An authenticated caller: the owner of a CURVE key or of a token. Immutable. <see cref="Decide"/> is the only place
+/// that says what a grant allows; a port only finds out what a request needs and names.
+/// </summary>
 internal sealed class Principal
 {
     private const Rights OnConsumedTopics = Rights.Status | Rights.Read | Rights.Consume;
     private const Rights WithinPrefixes = OnConsumedTopics | Rights.Write;
 
-    private readonly Rights _rights;
+    private readonly Rights _ofRole;
     private readonly byte[][] _prefixes;
     private readonly byte[][] _consumed;
-    private readonly string _limit;
-    private readonly bool _hasToken;
 
     /// <summary>Creates one.</summary>
     /// <param name="name">The owner.</param>
@@ -23,15 +24,12 @@ internal sealed class Principal
     public Principal(
         string name, string role, IReadOnlyList<string> prefixes, bool hasToken, IReadOnlyList<string>? consumed = null)
     {
-        (Name, Role, Prefixes, _hasToken) = (name, role, prefixes, hasToken);
+        (Name, Role, Prefixes, HasToken) = (name, role, prefixes, hasToken);
         Description = $"the {(hasToken ? "token" : "CURVE key")} of {name}";
-        _prefixes = [.. prefixes.Select(Encoding.UTF8.GetBytes)];
         Consumed = consumed ?? [];
+        _ofRole = RightsOf(role);
+        _prefixes = [.. prefixes.Select(Encoding.UTF8.GetBytes)];
         _consumed = [.. Consumed.Select(Encoding.UTF8.GetBytes)];
-        _limit = Quote(prefixes);
-        if (Consumed.Count > 0)
-            _limit += $", and to consuming topics that begin with {Quote(Consumed)}";
-        _rights = prefixes.Count == 0 ? RightsOf(role) : RightsOf(role) & WithinPrefixes;
     }
 
     /// <summary>The owner.</summary>
@@ -46,73 +44,113 @@ internal sealed class Principal
     /// <summary>The prefixes of further topics, on which it has only the rights of the role <c>consumer</c>.</summary>
     public IReadOnlyList<string> Consumed { get; }
 
+    /// <summary>The consumers and Kafka groups that are its own although they begin with none of its prefixes.
+    /// </summary>
+    public IReadOnlyList<string> Consumers { get; init; } = [];
+
+    /// <summary>Whether it came with a token and not with a CURVE key.</summary>
+    public bool HasToken { get; }
+
     /// <summary>For messages: "the token of alice".</summary>
     public string Description { get; }
 
     /// <summary>Whether it has a prefix limit.</summary>
     public bool IsLimited => _prefixes.Length > 0;
 
-    /// <summary>The refusal of a key, or of a listing or watch, that the prefixes do not cover.</summary>
-    public Denial OutsidePrefixes => new(
-        $"{Description} is limited to keys that begin with {_limit}",
-        "Use only keys, topics and Kafka groups with such names; a listing or a watch must name such a prefix");
-
-    /// <summary>Whether it has all of these rights.</summary>
-    public bool Has(Rights needed) => (_rights & needed) == needed;
-
-    /// <summary>Whether it may use a key, and every key that begins with it.</summary>
-    public bool Covers(ReadOnlySpan<byte> key) => !IsLimited || StartsWithAny(key, _prefixes);
-
-    /// <summary>Whether it may list the topics that begin with a prefix.</summary>
-    public bool CoversTopicListing(ReadOnlySpan<byte> prefix) => Covers(prefix) || StartsWithAny(prefix, _consumed);
-
-    /// <summary>Whether its prefixes allow these rights on a topic. <see cref="Check"/> tests its role.</summary>
-    public bool CoversTopic(ReadOnlySpan<byte> name, Rights needed) => !IsLimited || IsTopicUnder(name, _prefixes)
-        || ((needed & ~OnConsumedTopics) == Rights.None && IsTopicUnder(name, _consumed));
-
-    /// <summary>The same with the reason; null if they do.</summary>
-    public Denial? CheckTopic(ReadOnlySpan<byte> name, Rights needed)
+    /// <summary>What a role allows without a prefix limit. A role that is not known allows nothing.</summary>
+    public static Rights RightsOf(string role) => role switch
     {
-        if (CoversTopic(name, needed))
-            return null;
-        if (!IsTopicUnder(name, _consumed))
-            return OutsidePrefixes;
-        // This avoids ConsumerRights.DenialText, at which a worker stops: the effects of other jobs may be allowed.
-        return Check(needed) ?? new Denial(
-            $"{Description} may consume topics that begin with {Quote(Consumed)}, but not publish to or manage them",
-            $"Write to topics that begin with {Quote(Prefixes)}, or ask a writer of that topic");
+        "member" => Rights.Unlisted,
+        "observer" => Rights.Status | Rights.Log | Rights.Observe,
+        "client" => Rights.Status | Rights.Log | Rights.Consume | Rights.Write | Rights.Administer,
+        "writer" => Rights.Status | Rights.Log | Rights.Consume | Rights.Write,
+        "consumer" => Rights.Status | Rights.Log | Rights.Consume,
+        "reader" => Rights.Status | Rights.Log,
+        "monitor" => Rights.Status,
+        _ => Rights.None,
+    };
+
+    /// <summary>Whether it has all of these rights on a resource.</summary>
+    public bool Has(Rights needed, Resource resource = default) => Decide(ref needed, resource) == Ruling.Allowed;
+
+    /// <summary>Why it lacks these rights on a resource; null if it has them.</summary>
+    public Denial? Check(Rights needed, Resource resource = default)
+    {
+        Ruling ruling = Decide(ref needed, resource);
+        return ruling == Ruling.Allowed ? null : Denial.Of(this, ruling, needed, resource);
     }
 
-    /// <summary>Why it may not do what needs these rights; null if it may.</summary>
-    public Denial? Check(Rights needed)
+    // Raises what is needed if the name asks for more than the operation does.
+    private Ruling Decide(ref Rights needed, Resource resource)
     {
-        if (Has(needed))
-            return null;
-        Rights missing = needed & ~RightsOf(Role);
-        if (missing == Rights.None)
+        bool movesReplayer = resource.Kind is ResourceKind.Consumer or ResourceKind.KafkaGroup
+            && (needed & (Rights.Consume | Rights.Write)) != Rights.None && JobRules.IsReplayer(resource.ConsumerName);
+        // Moving a replayer discards dead letters.
+        if (movesReplayer)
+            needed |= Rights.Write;
+        if ((needed & ~_ofRole) != Rights.None)
+            return Ruling.ExcludedByRole;
+        if (!IsLimited)
+            return Ruling.Allowed;
+        if ((needed & ~WithinPrefixes) != Rights.None)
+            return Ruling.ExcludedByLimit;
+        return resource.Kind switch
         {
-            return new Denial(
-                $"{Description} is limited to keys that begin with {_limit}, which excludes the log and administration",
-                $"Use a {(_hasToken ? "token" : "CURVE key")} without a prefix limit");
-        }
-        if (missing.HasFlag(Rights.Member))
-            return new Denial("only the members of the cluster may send this request", "");
-        string role = missing.HasFlag(Rights.Administer) ? "client"
-            : missing.HasFlag(Rights.Write) ? "writer"
-            : missing.HasFlag(Rights.Consume) ? "consumer" : "reader";
-        return new Denial(
-            Has(Rights.Write) ? $"{Description} may read and write, but not administer the cluster"
-                : Has(Rights.Consume)
-                    ? $"{Description} {ConsumerRights.DenialText}, and publish to its default dead-letter topic"
-                : Has(Rights.Read) ? $"{Description} may only read"
-                : $"{Description} may only see status and metrics",
-            _hasToken
-                ? $"Use a token with the role {role}: Client access token NAME -role {role}"
-                : $"Trust it as a {role} on all servers: Client access trust FILE -role {role}");
+            ResourceKind.None => Ruling.Allowed,
+            ResourceKind.Plain => AllowIf(StartsWithAny(resource.Name, _prefixes)),
+            ResourceKind.TopicListing =>
+                AllowIf(StartsWithAny(resource.Name, _prefixes) || StartsWithAny(resource.Name, _consumed)),
+            ResourceKind.Topic => DecideOnTopic(needed, resource.Name),
+            ResourceKind.Consumer => DecideOnConsumer(needed, resource.Name, resource.ConsumerName),
+            // A group is not tied to a topic. If a prefix such as "re" covers the names of replayers, one of them could
+            // discard the dead letters of a topic that the caller only consumes.
+            ResourceKind.KafkaGroup when movesReplayer && _consumed.Length > 0 => Ruling.OutsidePrefixes,
+            ResourceKind.KafkaGroup => OwnsConsumer(resource.ConsumerName) ? Ruling.Allowed : Ruling.OthersConsumer,
+            _ => Ruling.OutsidePrefixes,
+        };
     }
 
-    private static string Quote(IEnumerable<string> prefixes) =>
-        string.Join(" or ", prefixes.Select(prefix => $"'{prefix}'"));
+    private Ruling DecideOnTopic(Rights needed, ReadOnlySpan<byte> topic)
+    {
+        if (StartsWithAny(topic, _prefixes))
+            return Ruling.Allowed;
+        Ruling asConsumer = (needed & ~OnConsumedTopics) == Rights.None ? Ruling.Allowed : Ruling.OnlyConsumes;
+        if (StartsWithAny(topic, _consumed))
+            return asConsumer;
+
+        // The default dead-letter topics go with their topic and their consumer, although they begin with a brace.
+        if (!JobRules.TrySplitDeadLetters(topic, out ReadOnlySpan<byte> source, out string consumer))
+            return Ruling.OutsidePrefixes;
+        if (StartsWithAny(source, _prefixes))
+        {
+            // With a dot the name is ambiguous: {a}.b.c.dead may belong to the consumer c of the topic {a}.b.
+            return !consumer.Contains('.') || OwnsConsumer(consumer) ? Ruling.Allowed : Ruling.OthersDeadLetters;
+        }
+        if (!StartsWithAny(source, _consumed))
+            return Ruling.OutsidePrefixes;
+        return OwnsConsumer(consumer) ? asConsumer : Ruling.OthersDeadLetters;
+    }
+
+    // Whoever may write to a topic could delete it with all its consumers, so their names are not closed to it.
+    private Ruling DecideOnConsumer(Rights needed, ReadOnlySpan<byte> topic, string consumer)
+    {
+        Ruling onTopic = DecideOnTopic(needed, topic);
+        if (onTopic != Ruling.Allowed || !needed.HasFlag(Rights.Consume))
+            return onTopic;
+        bool writesTopic = _ofRole.HasFlag(Rights.Write) && DecideOnTopic(Rights.Write, topic) == Ruling.Allowed;
+        return writesTopic || OwnsConsumer(consumer) ? Ruling.Allowed : Ruling.OthersConsumer;
+    }
+
+    // A Kafka group's id counts as well, or the prefix "app_" would cover "app@x", whose name is "app_x0040_x".
+    private bool OwnsConsumer(string name)
+    {
+        string id = KafkaGroupNames.IdOf(name);
+        return Consumers.Contains(name) || Consumers.Contains(id) || (HasPrefix(name) && HasPrefix(id));
+    }
+
+    private bool HasPrefix(string name) => StartsWithAny(Encoding.UTF8.GetBytes(name), _prefixes);
+
+    private static Ruling AllowIf(bool isCovered) => isCovered ? Ruling.Allowed : Ruling.OutsidePrefixes;
 
     private static bool StartsWithAny(ReadOnlySpan<byte> name, byte[][] prefixes)
     {
@@ -123,26 +161,20 @@ internal sealed class Principal
         }
         return false;
     }
-
-    // The default dead-letter topics of a topic go with it, although their names begin with a brace.
-    private static bool IsTopicUnder(ReadOnlySpan<byte> name, byte[][] prefixes) => StartsWithAny(name, prefixes)
-        || (JobRules.TryFindSourceOfDeadLetters(name, out ReadOnlySpan<byte> topic) && StartsWithAny(topic, prefixes));
-
-    private static Rights RightsOf(string role) => role switch
-    {
-        "member" => Rights.Unlisted,
-        "client" => Rights.Status | Rights.Log | Rights.Consume | Rights.Write | Rights.Administer,
-        "writer" => Rights.Status | Rights.Log | Rights.Consume | Rights.Write,
-        "consumer" => Rights.Status | Rights.Log | Rights.Consume,
-        "reader" or "observer" => Rights.Status | Rights.Log,
-        "monitor" => Rights.Status,
-        _ => Rights.None,
-    };
 }
 
-/// <summary>Why a caller may not do something, and what to do about it.</summary>
-internal sealed record Denial(string Message, string Cure)
+/// <summary>Whether a caller may do something, and if not, which rule forbids it.</summary>
+internal enum Ruling
 {
-    /// <summary>Its code at the client port. Released clients know the default for what their role excludes.</summary>
-    public Code Code { get; init; } = Code.BadRequest;
+    Allowed,
+    ExcludedByRole,
+
+    /// <summary>It needs the log or administration, which no caller with prefixes has.</summary>
+    ExcludedByLimit,
+    OutsidePrefixes,
+
+    /// <summary>It would change a topic that the caller may only consume.</summary>
+    OnlyConsumes,
+    OthersConsumer,
+    OthersDeadLetters,
 }

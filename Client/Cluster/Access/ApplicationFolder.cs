@@ -36,16 +36,19 @@ internal sealed partial class ApplicationFolder(ClusterFolder cluster, string na
             File.SetUnixFileMode(path, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
     }
 
+    /// <summary>The application's present rights; null if it has none.</summary>
+    public Grant? ReadGrant() => KeyringFolder.ReadIfValid(_keys.TrustedOf(name))?.Grant;
+
     /// <summary>Writes or updates the folder, and trusts its key and token. Returns their rights.</summary>
     /// <param name="plan">The cluster.</param>
-    /// <param name="wanted">The rights; null to keep the present ones.</param>
-    public Grant Admit(ClusterPlan plan, Grant? wanted)
+    /// <param name="change">How its rights differ from the present ones.</param>
+    public Grant Admit(ClusterPlan plan, GrantChange change)
     {
         KeyringFolder.CheckName(name, "an application");
         FlagChecks.Require(
             !IsReserved(name) && plan.Attachments.All(one => one.Name != name),
             $"the cluster itself uses the name {name}", "Choose another");
-        Grant? grant = wanted ?? KeyringFolder.ReadIfValid(_keys.TrustedOf(name))?.Grant;
+        Grant? grant = change.ApplyTo(ReadGrant());
         if (grant is null || !TokenFile.Allows(grant.Role))
             throw ChorusException.Usage("an application needs -role client, writer, consumer, reader or monitor");
         KeyFile key = ReadKey() ?? KeyFile.Make(name);

@@ -1,6 +1,7 @@
 using Chorus.Client.Commands;
 using Chorus.Common.Health;
 using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Google.Protobuf;
@@ -52,6 +53,8 @@ internal sealed class GrantPush
             !renews || launcher.Plan.MakesCertificates,
             "-renew: the tool does not make the certificates of this cluster",
             "Replace the files of -tls-cert and -tls-key on the machines");
+        // Servers of 0.12.0 would admit such a key as an administrator, and so never confirm these grants.
+        TrustedKeys.RequireRoles(launcher.Context.Folder.Keys);
         // The servers refuse a new key of the operator until this push has reached them.
         KeyWarnings.Disable();
         await launcher.TryLookAsync(adoptsOther: false).ConfigureAwait(false);
@@ -159,8 +162,7 @@ internal sealed class GrantPush
         ServerDetails actual = FindingCodec.DecodeDetails(details);
         if (!actual.HasKeysDigest)
             return $"{name} does not report its grants";
-        bool tokensDiffer = actual.HasTokensDigest && actual.TokensDigest != expected.TokensDigest;
-        if (actual.KeysDigest != expected.KeysDigest || tokensDiffer)
+        if (!GrantKind.Agree(actual, expected))
             return $"{name} has other grants in force, which Client doctor names";
         Confirmed.Add(name);
         return null;

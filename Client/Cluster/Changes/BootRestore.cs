@@ -64,11 +64,11 @@ internal sealed record BootRestore(string From, string? Cluster, string? To)
     /// <summary>For a plan without keys, whose first node would refuse the data of an encrypted cluster.</summary>
     public void RefuseEncrypted()
     {
-        string mark = Path.Combine(From, KeyringUsedFile.Name);
+        string marks = IsDirectory ? string.Join(" and ", KeyringMarker.FindTraces(From)) : "";
         FlagChecks.Require(
-            !IsDirectory || !File.Exists(mark),
+            marks.Length == 0,
             $"-from: {From} is of an encrypted cluster, and without a keyring every caller could read all of it",
-            $"Add -keyring FOLDER, or with ssh leave -insecure out. To go without encryption, delete {mark}");
+            $"Add -keyring FOLDER, or with ssh leave -insecure out. To go without encryption, delete {marks}");
     }
 
     /// <summary>The arguments of <c>Client</c>, without the node's name and addresses, and the folders.</summary>

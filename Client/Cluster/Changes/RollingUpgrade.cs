@@ -58,6 +58,8 @@ internal sealed class RollingUpgrade(Launcher launcher)
             await ReleaseCheck.RunAsync(launcher, version).ConfigureAwait(false);
             installsOwnRelease = !ReleaseCheck.IsEarlier(version);
         }
+        if (installsOwnRelease)
+            await RightsCheck.RunAsync(launcher).ConfigureAwait(false);
 
         launcher.WarnOfIdleServers();
         await Target.InstallAsync(rollout).ConfigureAwait(false);

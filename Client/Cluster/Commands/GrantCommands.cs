@@ -23,31 +23,34 @@ internal sealed class GrantCommands(Terminal terminal, LaunchVerbs verbs)
         return verbs.Define(
             new Command(
                 "admit", "Writes a folder with all that an application needs to connect, and makes the servers trust "
-                    + "it. Repeat it to continue after a failure, to update the folder, or to change the rights.")
+                    + "it. Repeat it to continue after a failure, to update the folder, or to change the rights. "
+                    + "Its prefixes stay, unless -prefix or -all-keys replaces them.")
             {
                 name,
             },
             async (parsed, context, answer) =>
             {
                 string owner = parsed.GetRequiredValue(name);
-                Grant? wanted = rights.Read(parsed);
+                GrantChange change = rights.ReadChange(parsed);
                 string path = Path.GetFullPath(parsed.Given(output) ?? $"{owner}-keys", terminal.Folder);
                 await using Launcher launcher = await Launcher.OpenExclusiveAsync(context).ConfigureAwait(false);
                 GrantPush push = await GrantPush.PrepareAsync(launcher).ConfigureAwait(false);
-                Grant grant = new ApplicationFolder(context.Folder, owner, path).Admit(launcher.Plan, wanted);
+                var folder = new ApplicationFolder(context.Folder, owner, path);
+                Grant? before = folder.ReadGrant();
+                Grant grant = folder.Admit(launcher.Plan, change);
+                if (GrantChange.DescribeLoss(owner, before, grant) is { } loss)
+                    context.Warn(loss);
                 context.Report($"wrote {path}, which holds the secrets of {owner}");
                 await push.RunAsync().ConfigureAwait(false);
-                answer.Tell($"{owner} is admitted as {grant}", () => new JsonObject
+                answer.Tell($"{owner} is admitted as {grant}", () =>
                 {
-                    ["name"] = owner,
-                    ["role"] = grant.RoleName,
-                    ["prefixes"] = KeyringCommands.PrefixesOf(grant),
-                    ["consume"] = KeyringCommands.ConsumedOf(grant),
-                    ["folder"] = path,
+                    JsonObject json = TokenCommand.Describe(owner, grant);
+                    json["folder"] = path;
+                    return json;
                 });
                 return ExitCodes.Ok;
             },
-            [.. rights.Options, output, _wait]).WithExamples(new CommandExample(
+            [.. rights.ChangeOptions, output, _wait]).WithExamples(new CommandExample(
                 "Client cluster admit shop -dir prod -role writer -prefix shop. -out shop-keys",
                 "may use the keys and topics that begin with shop."));
     }

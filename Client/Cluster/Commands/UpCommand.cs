@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
+using Chorus.Client.Commands;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 
@@ -35,7 +36,7 @@ internal sealed class UpCommand
             return path;
         GrantPush push = await GrantPush.PrepareAsync(launcher).ConfigureAwait(false);
         var folder = new ApplicationFolder(context.Folder, Application, path);
-        folder.Admit(launcher.Plan, new Grant(KeyRole.Writer, []));
+        folder.Admit(launcher.Plan, GrantChange.None with { Role = folder.ReadGrant()?.Role ?? KeyRole.Writer });
         folder.AddSigner();
         await push.RunAsync().ConfigureAwait(false);
         return path;

@@ -109,8 +109,7 @@ internal static class ServerFlags
     {
         if (FlagList.Has(plan.Flags, "auth"))
             return FlagList.IsOn(plan.Flags, "auth");
-        bool hasKeyring = plan.Keyring.Length > 0 || FlagList.Has(plan.Flags, "keyring");
-        return plan.MakesKeys || (hasKeyring && !FlagList.Has(plan.Flags, "tls-client-ca"));
+        return plan.MakesKeys || plan.Keyring.Length > 0 || FlagList.Has(plan.Flags, "keyring");
     }
 
     private static bool AddsTokens(ClusterPlan plan) => plan.MakesKeys && !FlagList.Has(plan.Flags, "auth");

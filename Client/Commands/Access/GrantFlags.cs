@@ -1,10 +1,11 @@
 using System.CommandLine;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Commands;
 
-/// <summary><c>-role</c>, <c>-prefix</c> and <c>-consume</c>.</summary>
+/// <summary><c>-role</c>, <c>-prefix</c>, <c>-consume</c>, <c>-consumer</c> and <c>-all-keys</c>.</summary>
 internal sealed class GrantFlags
 {
     private readonly FlagOption<KeyRole?> _role;
@@ -12,12 +13,15 @@ internal sealed class GrantFlags
         "prefix", "TEXT",
         "allow only keys and topics with this prefix, and neither the log nor administration; may be repeated",
         text => text.Length > 0 ? text : throw ChorusException.Usage(
-            "-prefix is empty", "Name a prefix, or leave the flag out to allow all keys"));
+            "-prefix is empty", "Name a prefix, or leave the flag out"));
     private readonly FlagOption<IReadOnlyList<string>> _consumed = Flag.List(
         "consume", "TEXT", "with -prefix: also allow reading and consuming the topics with this prefix, but not "
-            + "publishing to them; may be repeated",
-        text => text.Length > 0 ? text : throw ChorusException.Usage(
-            "-consume is empty", "Name a topic, or a prefix of topics")).WithoutVariable();
+            + "publishing to them; may be repeated", ParseConsumed).WithoutVariable();
+    private readonly FlagOption<IReadOnlyList<string>> _consumers = Flag.List(
+        "consumer", "NAME", "with -prefix: also allow acting as the consumer or Kafka group of this name, which "
+            + "begins with no -prefix; may be repeated", ParseConsumer).WithoutVariable();
+    private readonly FlagOption<bool> _allKeys = Flag.Switch(
+        "all-keys", "lift the caller's present prefixes, which otherwise stay").WithoutVariable();
 
     /// <summary>Declares them.</summary>
     /// <param name="help">The help of <c>-role</c>.</param>
@@ -28,54 +32,43 @@ internal sealed class GrantFlags
         _prefixes.DefaultValueFactory = _ => [];
     }
 
-    /// <summary>The flags.</summary>
-    public Option[] Options => [_role, _prefixes, _consumed];
+    /// <summary>The flags of a command that creates a grant.</summary>
+    public Option[] Options => [_role, _prefixes, _consumed, _consumers];
 
-    /// <summary>What they say; null without <c>-role</c>.</summary>
+    /// <summary>The flags of a command that may also change one.</summary>
+    public Option[] ChangeOptions => [.. Options, _allKeys];
+
+    /// <summary>The grant that <see cref="Options"/> describe; null without <c>-role</c>.</summary>
     /// <exception cref="ChorusException">The role is missing, or cannot be limited.</exception>
-    public Grant? Read(ParseResult parsed)
+    public Grant? Read(ParseResult parsed) => Read(parsed, allKeys: false).ApplyTo(null);
+
+    /// <summary>What <see cref="ChangeOptions"/> say.</summary>
+    public GrantChange ReadChange(ParseResult parsed) => Read(parsed, parsed.GetValue(_allKeys));
+
+    private GrantChange Read(ParseResult parsed, bool allKeys)
     {
-        IReadOnlyList<string> prefixes = parsed.GetValue(_prefixes) ?? [];
-        IReadOnlyList<string> consumed = parsed.GetValue(_consumed) ?? [];
-        CheckConsumed(consumed, prefixes);
-        if (parsed.GetValue(_role) is not { } role)
-        {
-            return prefixes.Count == 0
-                ? null
-                : throw ChorusException.Usage("-prefix needs -role", "Add -role writer, consumer or reader");
-        }
-        var grant = new Grant(role, [.. prefixes.Distinct()]) { Consumed = [.. consumed.Distinct()] };
-        if (consumed.Count > 0 && !grant.CanConsumeOthers)
-        {
-            throw ChorusException.Usage(
-                $"-consume cannot be added to the role {grant.RoleName}", "Use -role writer or consumer");
-        }
-        return grant.IsValid ? grant : throw ChorusException.Usage(
-            $"-prefix cannot limit the role {grant.RoleName}", "Use -role writer, consumer or reader");
+        string[] ListOf(FlagOption<IReadOnlyList<string>> flag) => [.. (parsed.GetValue(flag) ?? []).Distinct()];
+        return new(parsed.GetValue(_role), ListOf(_prefixes), ListOf(_consumed), ListOf(_consumers), allKeys);
     }
 
-    // Rights only add up, so a topic that -prefix already covers would stay writable, against the operator's intent.
-    private static void CheckConsumed(IReadOnlyList<string> consumed, IReadOnlyList<string> prefixes)
+    private static string ParseConsumed(string text)
     {
-        if (consumed.Count > 0 && prefixes.Count == 0)
-        {
-            throw ChorusException.Usage(
-                "-consume needs -prefix", "Name the caller's own keys and topics, as in -role writer -prefix billing");
-        }
-        foreach (string topic in consumed)
-        {
-            if (topic.AsSpan().ContainsAny(",* "))
-            {
-                throw ChorusException.Usage(
-                    $"-consume: no topic can begin with '{topic}'", "Repeat the flag for each prefix, without a *");
-            }
-            if (prefixes.FirstOrDefault(own => topic.StartsWith(own, StringComparison.Ordinal)) is { } wider)
-            {
-                throw ChorusException.Usage(
-                    $"-consume {topic} restricts nothing, because -prefix {wider} already covers those topics",
-                    "Choose a -prefix that does not cover them");
-            }
-        }
+        FlagChecks.Require(text.Length > 0, "-consume is empty", "Name a topic, or a prefix of topics");
+        FlagChecks.Require(
+            !text.AsSpan().ContainsAny(",* "), $"-consume: no topic can begin with '{text}'",
+            "Repeat the flag for each prefix, without a *");
+        return text;
+    }
+
+    private static string ParseConsumer(string text)
+    {
+        string? error = JobRules.IsReplayer(text)
+            ? "a replayer of dead letters belongs to the writers of their topic"
+            : TopicRules.CheckName("consumer", text);
+        FlagChecks.Require(
+            error is null, $"-consumer: {error}",
+            "Repeat the flag for each consumer, with its whole name as Client consumer list shows it");
+        return text;
     }
 
     private static KeyRole? ParseRole(string text) => KeyFile.TryParseRole(text, out KeyRole role)

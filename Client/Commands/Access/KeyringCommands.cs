@@ -9,7 +9,7 @@ namespace Chorus.Client.Commands;
 /// <summary><c>access</c>, and its alias <c>keys</c>: creates, trusts, lists and replaces CURVE keys.</summary>
 internal sealed class KeyringCommands
 {
-    private const string OldMark = ".old";
+    private const string OldMark = KeyringFolder.OldMark;
     private const int LettersShown = 8;
 
     private readonly CommandContext _context;
@@ -37,6 +37,10 @@ internal sealed class KeyringCommands
     /// <summary>The same for the topics that it may only consume.</summary>
     public static JsonArray ConsumedOf(Grant? grant) =>
         new([.. (grant?.Consumed ?? []).Select(prefix => (JsonNode)prefix)]);
+
+    /// <summary>The same for the consumers that it names.</summary>
+    public static JsonArray ConsumersOf(Grant? grant) =>
+        new([.. (grant?.Consumers ?? []).Select(name => (JsonNode)name)]);
 
     private static Command Create(CommandContext context, string name, string description)
     {
@@ -95,24 +99,41 @@ internal sealed class KeyringCommands
 
     private Command Trust()
     {
-        var file = new Argument<string>("FILE") { Description = "the public key, NAME.key" };
+        var file = new Argument<string>("FILE")
+        {
+            Description = $"the public key, NAME.key; or {Keyring.TrustFolder}/NAME.token to change a token's rights",
+        };
         return new Command(
-            "trust", "Lets the owner of a public CURVE key connect. Servers apply the change within two seconds.")
+            "trust", "Lets the owner of a public CURVE key connect, or changes its rights. Its prefixes stay, unless "
+                + "-prefix or -all-keys replaces them. Servers apply the change within two seconds.")
         {
             file,
         }
-            .WithFlags([.. _grant.Options, _context.Output])
+            .WithFlags([.. _grant.ChangeOptions, _context.Output])
             .WithExamples(
                 new("Client access trust alice.key -role writer", "alice may read and write"),
+                new("Client access trust keys/trusted/billing.token -consumer invoices",
+                    "the token stays, and may also act as that consumer"),
                 new("Client access trust log0.key -role observer", "log0 may record the log, without a vote"))
             .Does((parsed, _) =>
             {
-                KeyFile key = KeyFile.Read(Path.Combine(_context.Terminal.Folder, parsed.GetRequiredValue(file)));
+                string path = Path.Combine(_context.Terminal.Folder, parsed.GetRequiredValue(file));
+                if (path.EndsWith(TokenFile.End, StringComparison.Ordinal))
+                    return TokenCommand.Change(_context, parsed, _keyring, path, _grant.ReadChange(parsed));
+                KeyFile key = KeyFile.Read(path);
                 CheckName(key.Name);
                 KeyFile? before = KeyringFolder.ReadIfValid(TrustedPath(key.Name));
                 bool isSame = before?.PublicKey == key.PublicKey;
-                Grant grant = _grant.Read(parsed) ?? (isSame ? before!.Grant : null) ?? throw RoleMissing(key);
+                GrantChange change = _grant.ReadChange(parsed);
+                if (change.Role is null && !(isSame && before!.Grant is not null))
+                    throw RoleMissing(key);
+                // After a revocation, only the copy has the prefixes. A file from elsewhere can only narrow the role.
+                Grant? earlier = before?.Grant ?? (key.Grant is { Prefixes.Count: > 0 } ? key.Grant : null);
+                Grant grant = change.ApplyTo(earlier)!;
                 key.Trust(TrustedPath(key.Name), grant);
+                KeyringFolder.UpdateReplacedKey(_keyring.Trusted, key.Name, grant);
+                if (GrantChange.DescribeLoss(key.Name, earlier, grant) is { } loss)
+                    _context.Terminal.Error.WriteLine($"note: {loss}");
                 _keyring.Reinstate(key.Fingerprint);
                 if (before is not null && !isSame)
                 {
@@ -143,8 +164,9 @@ internal sealed class KeyringCommands
                 string file = Path.GetRelativePath(folder, path);
                 KeyFile key = KeyFile.Read(path);
                 bool isTrusted = Path.GetDirectoryName(file) == Keyring.TrustFolder;
-                Grant? grant = isTrusted ? key.Grant ?? Grant.Default : null;
-                table.Add(key.Name, file, key.PublicKey[..LettersShown] + "...", grant?.ToString() ?? "-");
+                Grant? grant = isTrusted ? key.Grant : null;
+                string role = grant?.ToString() ?? (isTrusted ? "- (no role, so it is refused)" : "-");
+                table.Add(key.Name, file, key.PublicKey[..LettersShown] + "...", role);
                 all.Add((JsonNode)new JsonObject
                 {
                     ["name"] = key.Name,
@@ -153,6 +175,7 @@ internal sealed class KeyringCommands
                     ["trusted_as"] = grant?.RoleName,
                     ["prefixes"] = PrefixesOf(grant),
                     ["consume"] = ConsumedOf(grant),
+                    ["consumers"] = ConsumersOf(grant),
                 });
             }
             JsonArray tokens = [];
@@ -169,6 +192,7 @@ internal sealed class KeyringCommands
                     ["trusted_as"] = token?.Grant.RoleName,
                     ["prefixes"] = PrefixesOf(token?.Grant),
                     ["consume"] = ConsumedOf(token?.Grant),
+                    ["consumers"] = ConsumersOf(token?.Grant),
                 });
             }
             JsonArray signers = ListSigners(table);
@@ -224,7 +248,7 @@ internal sealed class KeyringCommands
                 {
                     KeyFile before = KeyFile.Read(trusted);
                     before.WritePublic(TrustedPath(owner + OldMark));
-                    key.Trust(trusted, before.Grant ?? Grant.Default);
+                    key.Trust(trusted, before.Grant);
                 }
                 if (owner == Keyring.ServerName)
                     old.WritePublic(Path.Combine(Folder(), owner + OldMark + KeyFile.PublicEnd));

@@ -9,6 +9,9 @@ internal sealed class KeyringFolder(Terminal terminal)
     /// <summary>The folder, unless <c>-keyring</c> names another.</summary>
     public const string Default = "keys";
 
+    /// <summary>Follows the owner's name in the file of a key that a rotation has replaced.</summary>
+    public const string OldMark = ".old";
+
     /// <summary>The folder.</summary>
     public string Root => Path.Combine(terminal.Folder, Keyring.ChosenFolder ?? Default);
 
@@ -70,6 +73,13 @@ internal sealed class KeyringFolder(Terminal terminal)
     {
         var revocations = Revocations.In(Trusted);
         return paths.Where(path => !IsRevoked(path, revocations));
+    }
+
+    /// <summary>Gives a replaced key, which is trusted until the rotation ends, the new rights of its owner.</summary>
+    public static void UpdateReplacedKey(string trusted, string owner, Grant grant)
+    {
+        string path = Path.Combine(trusted, owner + OldMark + KeyFile.PublicEnd);
+        ReadIfValid(path)?.Trust(path, grant);
     }
 
     /// <summary>Ends the revocation of a key that is trusted again.</summary>

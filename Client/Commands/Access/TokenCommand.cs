@@ -31,29 +31,62 @@ internal static class TokenCommand
             {
                 string owner = parsed.GetRequiredValue(name);
                 KeyringFolder.CheckName(owner, "a token");
-                if (flags.Read(parsed) is not { } grant || !TokenFile.Allows(grant.Role))
-                    throw ChorusException.Usage("a token needs -role client, writer, consumer, reader or monitor");
+                Grant grant = RequireFit(flags.Read(parsed));
                 string path = Path.Combine(keyring.Trusted, owner + TokenFile.End);
                 if (File.Exists(path))
                 {
                     throw ChorusException.Failed(
                         "token_exists", $"{path} already exists",
-                        $"Choose another name, or revoke it first: Client access revoke {owner}{TokenFile.End}");
+                        $"Choose another name, or revoke it first: Client access revoke {owner}{TokenFile.End}. To "
+                            + "change only its rights, give that file to Client access trust");
                 }
                 Directory.CreateDirectory(keyring.Trusted);
                 TokenFile.Create(owner, grant, out string token).Write(path);
                 Answer answer = context.AnswerFor(parsed);
-                answer.Tell(token, () => new JsonObject
+                answer.Tell(token, () =>
                 {
-                    ["name"] = owner,
-                    ["role"] = grant.RoleName,
-                    ["prefixes"] = KeyringCommands.PrefixesOf(grant),
-                    ["consume"] = KeyringCommands.ConsumedOf(grant),
-                    ["token"] = token,
+                    JsonObject json = Describe(owner, grant);
+                    json["token"] = token;
+                    return json;
                 });
                 if (!answer.IsJson)
                     context.Terminal.Error.WriteLine($"The token is shown only once. Every server needs {path}.");
                 return Task.FromResult(ExitCodes.Ok);
             });
     }
+
+    /// <summary>Gives the token of a file other rights, so that its owner needs no new one.</summary>
+    public static Task<int> Change(
+        CommandContext context, ParseResult parsed, KeyringFolder keyring, string file, GrantChange change)
+    {
+        string path = Path.Combine(keyring.Trusted, Path.GetFileName(file));
+        // Any other file might be the token itself, or that of a token which has been revoked since.
+        bool isTrusted = Path.GetFullPath(file) == Path.GetFullPath(path) && File.Exists(path);
+        if (!isTrusted || KeyringFolder.ReadToken(path) is not { } before || !keyring.WithoutRevoked([path]).Any())
+        {
+            throw ChorusException.Failed(
+                "not_found", $"{file} is not the file of a trusted token in {keyring.Trusted}",
+                "Name a file of that folder, or another -keyring. Client access list shows the tokens");
+        }
+        Grant grant = RequireFit(change.ApplyTo(before.Grant));
+        (before with { Grant = grant }).Write(path);
+        if (GrantChange.DescribeLoss(before.Name, before.Grant, grant) is { } loss)
+            context.Terminal.Error.WriteLine($"note: {loss}");
+        context.AnswerFor(parsed).Tell($"{before.Name}: trusted as {grant}", () => Describe(before.Name, grant));
+        return Task.FromResult(ExitCodes.Ok);
+    }
+
+    /// <summary>A caller and its rights as JSON.</summary>
+    public static JsonObject Describe(string name, Grant grant) => new()
+    {
+        ["name"] = name,
+        ["role"] = grant.RoleName,
+        ["prefixes"] = KeyringCommands.PrefixesOf(grant),
+        ["consume"] = KeyringCommands.ConsumedOf(grant),
+        ["consumers"] = KeyringCommands.ConsumersOf(grant),
+    };
+
+    private static Grant RequireFit(Grant? grant) => grant is not null && TokenFile.Allows(grant.Role)
+        ? grant
+        : throw ChorusException.Usage("a token needs -role client, writer, consumer, reader or monitor");
 }

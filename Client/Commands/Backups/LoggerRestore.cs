@@ -162,6 +162,8 @@ internal sealed class LoggerRestore
                 using NodeDirectory directory = NodeDirectory.Open(unfinished, HeirName, isObserver: true);
                 directory.SetCluster(clusterId, state.StateBase);
                 IStorage storage = directory.Storage;
+                if (state.UsesKeys)
+                    KeyringUsedFile.Store(storage);
                 _lost = InheritedArchive.Write(_archive!, restored, storage, new TopicFolder(storage), _stop);
                 if (_lost.Count > 0 && !state.Messages.AllowsMissing)
                     throw MissingHistory($"the inherited history would lack {Describe(_lost, "message")}");

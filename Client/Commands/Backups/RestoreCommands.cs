@@ -208,6 +208,9 @@ internal sealed class RestoreCommands(CommandContext context)
         logger?.ListMessages();
         ReplayedState state =
             StateReplay.Run(source, end.Index, withUncommitted: isForced, parsed.GetValue(_custom), stop);
+        // A backup or a bucket of a release before 0.12.0 does not say whether its cluster was encrypted.
+        if (Keyring.IsChosen)
+            state = state with { UsesKeys = true };
         ShardPart? part = ShardPart.Of(state.Store);
         if (!isForced && parsed.GetValue(_group) is { } group && part?.Name is { Length: > 0 } found && found != group)
             throw ChorusException.Failed("other_group", $"{source} holds {part}", "Name the backup of that group");

@@ -34,6 +34,7 @@ internal static class DoctorCommand
                 .. StoreFindings.Of(status, store, DateTimeOffset.UtcNow), .. SetupAdvice.Of(status),
                 .. SetupAdvice.Keys(status, Keyring.ChosenFolder),
                 .. GrantAdvice.Of(status, Keyring.OfProcess(), stop),
+                .. await ConsumerGrantAdvice.OfAsync(cluster, status, Keyring.ChosenFolder).ConfigureAwait(false),
                 .. await context.Reach.LookAsync(status, stop).ConfigureAwait(false),
             ]);
             Status newest = status.Answered.Select(node => node.Status!).MaxBy(one => one.EnabledCommandVersion)!;

@@ -18,14 +18,6 @@ internal static class GrantAdvice
     private const int NamedMax = 10;
     private const long TimeoutMicros = 3_000_000;
 
-    private static readonly GrantKind[] Kinds =
-    [
-        new("CURVE keys", details => details.HasKeysDigest ? details.KeysDigest : null, list => list.Keys),
-        new(
-            "tokens and signers", details => details.HasTokensDigest ? details.TokensDigest : null,
-            list => list.Tokens),
-    ];
-
     /// <summary>Compares the digests, and asks the servers that differ for the names of their callers.</summary>
     /// <param name="status">The cluster.</param>
     /// <param name="keys">The keyring with which it was asked; null: none.</param>
@@ -46,7 +38,7 @@ internal static class GrantAdvice
                 servers.Add(Server(description.Id, following.Details, logger.Address));
         }
         Holder? local = ReadLocal(keys.Folder);
-        return [.. Kinds.SelectMany(kind => Compare(kind, servers, local))];
+        return [.. GrantKind.All.SelectMany(kind => Compare(kind, servers, local))];
     }
 
     /// <summary>The digests that a server with this keyring reports.</summary>
@@ -68,14 +60,14 @@ internal static class GrantAdvice
             if (local is not null && ClusterFolder.IsPushed(Path.GetDirectoryName(local.Name)!))
                 cure = "Run Client cluster push with the -dir that has this keyring";
             if (server.List.Value is { } actual && reference.List.Value is { } expected)
-                message += Differences(kind.GrantsOf(actual), kind.GrantsOf(expected));
+                message += Differences([.. kind.EntriesOf(actual)], [.. kind.EntriesOf(expected)]);
             else
                 cure += ". To see the callers, run doctor with the role client where it reaches the transfer ports";
             yield return FindingCatalogue.GrantsDiffer.At(server.Name, message, cure);
         }
     }
 
-    private static string Differences(IList<ListedGrant> actual, IList<ListedGrant> expected)
+    private static string Differences(GrantEntry[] actual, GrantEntry[] expected)
     {
         string[] extra = [.. actual.Except(expected).Select(grant => grant.Name)];
         string[] missing = [.. expected.Except(actual).Select(grant => grant.Name)];
@@ -115,9 +107,6 @@ internal static class GrantAdvice
         pump.WorkUntil(() => asked.IsOver, client.Work, () => client.NextWorkMicros);
         return asked.Response as GrantList;
     }
-
-    private sealed record GrantKind(
-        string Name, Func<ServerDetails, uint?> DigestOf, Func<GrantList, IList<ListedGrant>> GrantsOf);
 
     // A server, or the local keyring.
     private sealed record Holder(string Name, ServerDetails Details, Lazy<GrantList?> List);

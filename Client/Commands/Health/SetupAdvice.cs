@@ -75,11 +75,9 @@ internal static class SetupAdvice
                select FindingCatalogue.OldKeyTrusted.Of(
                    $"{file} is still trusted, although its CURVE key has been replaced",
                    "Remove it here and on all servers, once every process has the new CURVE key"),
-            .. from file in KeyringFolder.Files(folders[1], KeyFile.PublicEnd)
-               where KeyringFolder.ReadIfValid(file) is { Role: null } key && !revocations.Contains(key.Fingerprint)
+            .. from file in TrustedKeys.FindWithoutRole(folder)
                select FindingCatalogue.KeyWithoutRole.Of(
-                   $"{file} names no role, so its owner may write and change the members",
-                   "Choose one: Client access trust FILE -role ROLE"),
+                   TrustedKeys.MissingRoleText(file), TrustedKeys.MissingRoleCure(file)),
         ];
     }
 
@@ -114,6 +112,10 @@ internal static class SetupAdvice
         return $"since their start, the replicas have refused {Plural.Grouped(count, "write")} whose keys and topics "
             + $"are in several slots. {ShardRefusal.SpansSlots.Cure}";
     }
+
+    /// <summary>A server's version without the third number, which brings no command version.</summary>
+    public static Version? ReleaseOf(string version) =>
+        Version.TryParse(string.Join('.', version.Split('.').Take(2)), out Version? release) ? release : null;
 
     private static string? MachineOf(Member member) =>
         HostEndpoint.TryParse(member.ClientAddress, out HostEndpoint at, out _) && !at.IsLoopback ? at.Host : null;
@@ -242,10 +244,6 @@ internal static class SetupAdvice
                 "This is supported during an upgrade. Finish the upgrade: new commands are unavailable until all "
                     + "members support them");
     }
-
-    // Without the third number, which brings no command version.
-    private static Version? ReleaseOf(string version) =>
-        Version.TryParse(string.Join('.', version.Split('.').Take(2)), out Version? release) ? release : null;
 
     private static IEnumerable<Finding> RoundTrips(Status? leader) =>
         from member in leader?.Members ?? []

@@ -44,7 +44,9 @@ internal sealed class DeadLetterTopic(TopicRequests requests, string name, strin
         {
             found = await FindAsync(cancellation).ConfigureAwait(false);
         }
-        catch (ClientException error) when (error.Result is { IsDenied: true, IsKeyFault: false })
+        // The default topic goes with the consumer's name, so for that the server's own cure applies.
+        catch (ClientException error) when (error.Result is { IsDenied: true, IsKeyFault: false }
+            && name != JobRules.DeadLettersOf(topic, consumer))
         {
             throw new InvalidOperationException(
                 $"it may not use {name}; set a {setting} that its key allows. {error.Message}");

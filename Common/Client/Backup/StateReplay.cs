@@ -111,7 +111,7 @@ internal sealed class StateReplay
         {
             ClusterId = snapshot?.ClusterId ?? extent.ClusterId,
             Ancestors = AncestorsFile.Load(_folder.Storage),
-            UsesKeys = RecordArchive.OwnerOf(_folder.Storage).Exists(KeyringUsedFile.Name),
+            UsesKeys = KeyringUsedFile.Traces.Any(RecordArchive.OwnerOf(_folder.Storage).Exists),
             StateBase = stateBase,
             Store = _store,
             Sessions = state.Sessions,

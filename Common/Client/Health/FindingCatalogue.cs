@@ -594,7 +594,12 @@ internal static class FindingCatalogue
 
     public static readonly FindingKind KeyWithoutRole = Add(new(
         "key_without_role", Severity.Notice, FindingSource.Doctor, "A key has no role.",
-        "A trusted key in the keyring on this machine names no role, so its owner may do everything."));
+        "A trusted key in the keyring on this machine names no role, so the servers refuse it."));
+
+    public static readonly FindingKind ConsumerNotGranted = Add(new(
+        "consumer_not_granted", Severity.Notice, FindingSource.Doctor, "The upgrade may lock a consumer out.",
+        "A replica runs a release before 0.13.0. Some callers may only consume a topic, and from that release on, none "
+            + "of them may act as one of its consumers. It is harmless if a writer of the topic runs that consumer."));
 
     public static readonly FindingKind GrantsDiffer = Add(new(
         "grants_differ", Severity.Notice, FindingSource.Doctor, "The servers admit different callers.",

@@ -13,9 +13,9 @@ internal sealed record ServerGrants(GrantSet? Keys, GrantSet? Tokens)
     {
         var details = new ServerDetails();
         if (Keys is not null)
-            details.KeysDigest = Keys.Digest;
+            (details.KeysDigest, details.KeyConsumersDigest) = (Keys.Digest, Keys.ConsumersDigest);
         if (Tokens is not null)
-            details.TokensDigest = Tokens.Digest;
+            (details.TokensDigest, details.TokenConsumersDigest) = (Tokens.Digest, Tokens.ConsumersDigest);
         return details;
     }
 
@@ -24,5 +24,11 @@ internal sealed record ServerGrants(GrantSet? Keys, GrantSet? Tokens)
 
     private static IEnumerable<ListedGrant> Listed(GrantSet? set) =>
         from grant in set?.Grants ?? []
-        select new ListedGrant { Name = grant.Name, Fingerprint = grant.Fingerprint, Role = grant.Role };
+        select new ListedGrant
+        {
+            Name = grant.Name,
+            Fingerprint = grant.Fingerprint,
+            Role = grant.Role,
+            Consumers = grant.Consumers,
+        };
 }

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using Chorus.Common.Messaging;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Hosting;
 
@@ -8,6 +9,7 @@ internal sealed class TrustedSigner(SignerFile file) : TrustedEntry
 {
     // It is left to its finalizer, because a request may be using it at the moment of a revocation.
     private readonly ECDsa _key = file.OpenKey();
+    private readonly Principal _rights = file.Grant.HeldBy(file.Name, hasToken: true);
 
     public string Name => file.Name;
 
@@ -16,8 +18,7 @@ internal sealed class TrustedSigner(SignerFile file) : TrustedEntry
     public override CallerGrant Grant { get; } = CallerGrant.Of(file.Name, file.PublicKey, file.Grant);
 
     /// <summary>Whether it may give out tickets for a topic.</summary>
-    public bool Covers(string topic) => file.Grant.Prefixes.Count == 0
-        || file.Grant.Prefixes.Any(prefix => topic.StartsWith(prefix, StringComparison.Ordinal));
+    public bool Covers(string topic) => _rights.Has(Rights.Read, Resource.Plain(topic));
 
     /// <summary>Verifies a signature by ES256.</summary>
     public bool HasSigned(byte[] data, byte[] signature)

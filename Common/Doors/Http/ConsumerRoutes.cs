@@ -1,4 +1,3 @@
-using System.Text;
 using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
@@ -169,7 +168,6 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
     private async Task SetOrderAsync(HttpContext context, TopicStep template, Kind kind, ConsumerInfo? stored)
     {
         // The route needs only the right to consume, which does not include changing a queue for all its workers.
-        DataGuard.Require(context, Rights.Write);
         DataGuard.PermitTopic(context, template.Topic, Rights.Write);
         // An ordered consumer is refused: its readers over HTTP are no members, so nothing else would protect them.
         bool converts = kind.IsShare() && stored is { Shared: not null };
@@ -208,7 +206,7 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         JsonArray list = new([.. consumer.Members.Select(member => new JsonObject { ["member"] = member.Name })]);
         // As at Kafka's port, a prefix limit also applies to the names of groups.
         if (consumer.Kafka is not { Members: > 0 }
-            || TokenGate.CallerOf(context)?.Covers(Encoding.ASCII.GetBytes(consumer.Name)) == false)
+            || TokenGate.CallerOf(context)?.Has(Rights.Read, Resource.KafkaGroup(consumer.Name)) == false)
             return list;
         byte[] query = KafkaGroupCommand.Query(consumer.Name, withMembers: true);
         ClientResult result = await requests.Client.ReadAsync(query, context.RequestAborted).ConfigureAwait(false);

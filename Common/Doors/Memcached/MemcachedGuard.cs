@@ -83,24 +83,24 @@ internal sealed class MemcachedGuard : IDisposable
         _ => command,
     };
 
-    private static Denial? Check(Principal caller, Rights needed, string command, Words words) =>
-        caller.Check(needed) ?? CheckKeys(caller, needed, command, words);
-
-    private static Denial? CheckKeys(Principal caller, Rights needed, string command, Words words)
+    private static Denial? Check(Principal caller, Rights needed, string command, Words words)
     {
-        if (caller.Has(Rights.AllKeys) || (needed & (Rights.Read | Rights.Write)) == Rights.None)
-            return null;
-        bool isCovered = command switch
+        Denial? denial = caller.Check(needed);
+        if (denial is not null || !caller.IsLimited || (needed & (Rights.Read | Rights.Write)) == Rights.None)
+            return denial;
+        switch (command)
         {
-            "get" or "gets" => Enumerable.Range(0, words.Count).Skip(1).All(place => caller.Covers(words[place])),
-            "gat" or "gats" => Enumerable.Range(0, words.Count).Skip(2).All(place => caller.Covers(words[place])),
-            // The key may be in base64. A command with wrong flags is refused by its handler.
-            "mg" or "ms" or "md" or "ma" or "me" =>
-                MetaFlags.Read(words, command == "ms" ? 3 : 2, "") is var flags
-                && (flags.Objection is not null || caller.Covers(flags.Key)),
-            _ => caller.Covers(words[1]),
-        };
-        return isCovered ? null : caller.OutsidePrefixes;
+            case "get" or "gets" or "gat" or "gats":
+                for (int place = command is "get" or "gets" ? 1 : 2; place < words.Count && denial is null; place++)
+                    denial = caller.Check(needed, Resource.Key(words[place]));
+                return denial;
+            case "mg" or "ms" or "md" or "ma" or "me":
+                // The key may be in base64. A command with wrong flags is refused by its handler.
+                var flags = MetaFlags.Read(words, command == "ms" ? 3 : 2, "");
+                return flags.Objection is null ? caller.Check(needed, Resource.Key(flags.Key)) : null;
+            default:
+                return caller.Check(needed, Resource.Key(words[1]));
+        }
     }
 
     // set KEY FLAGS EXPTIME BYTES [noreply]

@@ -36,9 +36,7 @@ internal static class KafkaCoordinators
         if (request.KeyType != CoordinatorType.Group)
             return new(KafkaError.InvalidRequest, "Chorus has only consumer groups and transactions");
         string group = KafkaGroupNames.NameOf(key);
-        string? denial =
-            call.Refuse(Rights.Read, group, AclResource.Group) ?? call.Refuse(Rights.Read, key, AclResource.Group);
-        if (denial is not null)
+        if (call.Refuse(Rights.Read, group, AclResource.Group) is { } denial)
             return new(KafkaError.GroupAuthorizationFailed, denial);
         if (KafkaGroupRules.IsName(group))
             return default;

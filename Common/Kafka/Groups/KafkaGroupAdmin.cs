@@ -84,7 +84,6 @@ internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore broker
             let entry = GroupDescriptions.ForList(found)
             where Passes(states, entry.GroupState) && Passes(types, entry.GroupType)
             where call.Has(Rights.Read, found.Name, AclResource.Group)
-                && call.Has(Rights.Read, entry.GroupId, AclResource.Group)
             select entry;
         return new(KafkaError.None, [.. listed]);
     }

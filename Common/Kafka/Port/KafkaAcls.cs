@@ -58,6 +58,8 @@ internal static class KafkaAcls
         }
         foreach (string prefix in caller.Consumed.Except(caller.Prefixes))
             yield return new(AclResource.Topic, prefix, AclPattern.Prefixed, []);
+        foreach (string group in caller.Consumers)
+            yield return new(AclResource.Group, group, AclPattern.Literal, []);
         // A right on the cluster would say that the caller may create any topic.
         if (!caller.IsLimited)
             yield return new(AclResource.Cluster, ClusterName, AclPattern.Literal, []);

@@ -1,4 +1,3 @@
-using System.Text;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Kafka.Wire;
@@ -34,7 +33,7 @@ internal abstract class KafkaCall(KafkaConnection connection)
 
     /// <summary>Whether the caller has rights, and its prefixes cover a resource if one is named.</summary>
     public bool Has(Rights needed, string? name = null, AclResource resource = AclResource.Topic) =>
-        DenialOf(needed, name, resource) is null;
+        Caller?.Has(needed, ResourceOf(name, resource)) ?? true;
 
     /// <summary>The same, and logs a refusal.</summary>
     public bool Allows(Rights needed, string? name = null, AclResource resource = AclResource.Topic) =>
@@ -43,7 +42,7 @@ internal abstract class KafkaCall(KafkaConnection connection)
     /// <summary>The same with the reason, for responses that carry one; null if it is allowed.</summary>
     public string? Refuse(Rights needed, string? name = null, AclResource resource = AclResource.Topic)
     {
-        if (DenialOf(needed, name, resource) is not { } denial)
+        if (Caller?.Check(needed, ResourceOf(name, resource)) is not { } denial)
             return null;
         Connection.LogRefusal($"Kafka {Api.Name}", denial.Message);
         return denial.Message;
@@ -62,16 +61,11 @@ internal abstract class KafkaCall(KafkaConnection connection)
     /// <summary>Frees the request's memory before the response is ready. Its byte fields become invalid.</summary>
     public abstract void ReleaseBody();
 
-    private Denial? DenialOf(Rights needed, string? name, AclResource resource)
+    private static Resource ResourceOf(string? name, AclResource type) => type switch
     {
-        if (Caller is not { } caller)
-            return null;
-        Denial? ofRole = caller.Check(needed);
-        if (ofRole is not null || name is null)
-            return ofRole;
-        byte[] bytes = Encoding.UTF8.GetBytes(name);
-        if (resource == AclResource.Topic)
-            return caller.CheckTopic(bytes, needed);
-        return caller.Covers(bytes) ? null : caller.OutsidePrefixes;
-    }
+        _ when name is null => default,
+        AclResource.Topic => Resource.Topic(name),
+        AclResource.Group => Resource.KafkaGroup(name),
+        _ => Resource.Plain(name),
+    };
 }

@@ -22,8 +22,15 @@ internal static class ConsumerRights
     public static Rights OfStep(TopicStep step, IReadOnlyList<TopicStep> command) =>
         command.Count <= TopicLimits.StepsMax && IsAllowed(step, command) ? Rights.Consume : Rights.Write;
 
-    /// <summary>What it needs to move the offsets of a consumer. Moving a replayer discards dead letters.</summary>
-    public static Rights OfConsumer(string name) => JobRules.IsReplayer(name) ? Rights.Write : Rights.Consume;
+    /// <summary>What a step names. Creating a replayer moves nothing, so it concerns only the topic.</summary>
+    public static Resource ResourceOf(TopicStep step) => step.Consumer.Length == 0 || JobRules.IsReplayer(step.Consumer)
+        ? Resource.Topic(step.Topic)
+        : Resource.Consumer(step.Topic, step.Consumer);
+
+    /// <summary>What a consumer needs on the topic to which it gives its jobs up.</summary>
+    /// <remarks>Only the default name counts. A caller that could choose the topic could publish to any.</remarks>
+    public static Rights OfDeadLetters(string topic, string consumer, string deadLetters) =>
+        JobRules.DeadLettersOf(topic, consumer) == deadLetters ? Rights.Consume : Rights.Write;
 
     private static bool IsAllowed(TopicStep step, IReadOnlyList<TopicStep> command) => step.Kind switch
     {
@@ -41,7 +48,6 @@ internal static class ConsumerRights
         _ => false,
     };
 
-    // Only the default name counts. A caller that could choose the topic could publish to any.
-    private static bool GivesUpTo(TopicStep step, string deadLetters) =>
-        step.Kind is Kind.Commit or Kind.Settle && JobRules.DeadLettersOf(step.Topic, step.Consumer) == deadLetters;
+    private static bool GivesUpTo(TopicStep step, string deadLetters) => step.Kind is Kind.Commit or Kind.Settle
+        && OfDeadLetters(step.Topic, step.Consumer, deadLetters) == Rights.Consume;
 }

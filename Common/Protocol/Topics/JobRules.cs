@@ -100,15 +100,12 @@ internal static class JobRules
     public static string DeadLettersOf(string topic, string consumer) =>
         $"{(topic.Contains('{') ? topic : $"{{{topic}}}")}.{consumer}.dead";
 
-    /// <summary>Finds the topic that <see cref="DeadLettersOf"/> has put in braces; false for any other name.</summary>
-    /// <remarks>
-    /// A consumer with a dot makes the name ambiguous: <c>{a}.b.c.dead</c> may belong to the topic <c>{a}.b</c>.
-    /// </remarks>
-    public static bool TryFindSourceOfDeadLetters(ReadOnlySpan<byte> name, out ReadOnlySpan<byte> topic)
+    /// <summary>The reverse of <see cref="DeadLettersOf"/> for a topic that it has put in braces.</summary>
+    public static bool TrySplitDeadLetters(ReadOnlySpan<byte> name, out ReadOnlySpan<byte> topic, out string consumer)
     {
         int end = name.StartsWith("{"u8) && name.EndsWith(".dead"u8) ? name[..^".dead".Length].IndexOf("}."u8) : -1;
-        bool isUnambiguous = end > 0 && !name[(end + "}.".Length)..^".dead".Length].Contains((byte)'.');
-        topic = isUnambiguous ? name[1..end] : default;
+        topic = end > 0 ? name[1..end] : default;
+        consumer = end > 0 ? Encoding.UTF8.GetString(name[(end + "}.".Length)..^".dead".Length]) : "";
         return !topic.IsEmpty;
     }
 

@@ -1,4 +1,3 @@
-using System.Text;
 using Google.Protobuf;
 
 namespace Chorus.Common.Protocol;
@@ -101,6 +100,5 @@ internal static class VisibleTopics
         return list.ToByteString();
     }
 
-    private static bool Covers(Principal caller, string topic) =>
-        caller.CoversTopic(Encoding.UTF8.GetBytes(topic), Rights.Read);
+    private static bool Covers(Principal caller, string topic) => caller.Has(Rights.Status, Resource.Topic(topic));
 }

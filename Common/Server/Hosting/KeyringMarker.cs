@@ -1,4 +1,5 @@
 using Chorus.Common.Log;
+using Chorus.Common.Messaging;
 
 namespace Chorus.Common.Hosting;
 
@@ -11,31 +12,46 @@ internal static class KeyringMarker
     /// <summary>The name of the file.</summary>
     public const string Name = KeyringUsedFile.Name;
 
-    // A Logger of 0.11.0 has left only the second.
-    private static readonly string[] Traces = [Name, RecordedServerKeys.Name];
+    /// <summary>The files that mark a folder as one of an encrypted cluster.</summary>
+    public static string[] FindTraces(string folder) =>
+        [.. KeyringUsedFile.Traces.Select(name => Path.Combine(folder, name)).Where(File.Exists)];
 
     /// <summary>Refuses a start that would open the data, or lock out the applications of the last start.</summary>
+    /// <param name="folder">The server's data.</param>
+    /// <param name="keyring">The folder of its keys; null: it has none.</param>
+    /// <param name="tokens">What its flags say.</param>
     /// <exception cref="ChorusException">It would.</exception>
-    public static void Check(string folder, bool usesKeys, TokenRule tokens)
+    /// <exception cref="KeyringException">It would, because a key has no role.</exception>
+    public static void Check(string folder, string? keyring, TokenRule tokens)
     {
-        string[] traces = [.. Traces.Select(name => Path.Combine(folder, name)).Where(File.Exists)];
+        string[] traces = FindTraces(folder);
         if (traces.Length == 0)
             return;
-        if (!usesKeys)
+        if (keyring is null)
         {
             throw ChorusException.Usage(
                 $"{folder} was last used with a keyring, and without one every caller could read all of it",
                 "Give the keyring with -keyring or CHORUS_KEYRING. If the server is to run without encryption from "
                     + $"now on, delete {string.Join(" and ", traces)}");
         }
-        bool werePortsClosed = new FileInfo(Path.Combine(folder, Name)) is { Exists: true, Length: > 0 };
-        if (tokens == TokenRule.Implied && !werePortsClosed)
+        PortGuard last = ReadGuard(Path.Combine(folder, Name));
+        bool mayLockOut = tokens switch
         {
+            TokenRule.Implied => last is PortGuard.TokensWaived or PortGuard.EarlierOpen,
+            TokenRule.ImpliedBesideCertificates => last != PortGuard.TokensRequired,
+            _ => false,
+        };
+        if (mayLockOut)
+        {
+            string without = tokens == TokenRule.Implied ? "without tokens" : "to callers with only a certificate";
             throw ChorusException.Usage(
-                "a keyring implies -auth, but this server may have served its HTTP, Kafka or memcached port without "
-                    + "tokens, and would lock those callers out",
-                "Give them tokens (Client access token), and add -auth. To leave the ports open, add -auth=false");
+                "a keyring implies -auth, but this server may have served its HTTP, Kafka or memcached port "
+                    + $"{without}, and would lock those callers out",
+                "Give them tokens (Client access token), and add -auth. To go on without tokens, add -auth=false");
         }
+        // Only an earlier release has admitted such keys. Later, a stray file must not keep a server from starting.
+        if (last is PortGuard.EarlierOpen or PortGuard.EarlierClosed)
+            TrustedKeys.RequireRoles(keyring);
     }
 
     /// <summary>Notes a start that has passed <see cref="Check"/>.</summary>
@@ -45,23 +61,29 @@ internal static class KeyringMarker
             return;
         try
         {
-            KeyringUsedFile.Store(storage, arePortsClosed: tokens != TokenRule.Waived);
+            KeyringUsedFile.Store(storage, areTokensWaived: tokens == TokenRule.Waived);
         }
         catch (DiskFullException)
         {
             // The next start tries again.
         }
     }
+
+    private static PortGuard ReadGuard(string path) =>
+        KeyringUsedFile.Decode(File.Exists(path) ? File.ReadAllBytes(path) : []);
 }
 
 /// <summary>Whether the ports for HTTP, Kafka and memcached require a token, and why.</summary>
 internal enum TokenRule
 {
-    /// <summary>The server has no keyring or no such port, or it requires client certificates.</summary>
+    /// <summary>The server has no keyring or no such port.</summary>
     Unneeded,
 
     /// <summary>They do, because the server has a keyring.</summary>
     Implied,
+
+    /// <summary>The same with <c>-tls-client-ca</c>, which before 0.13.0 took the place of tokens.</summary>
+    ImpliedBesideCertificates,
 
     /// <summary>They do, by <c>-auth</c>.</summary>
     Required,

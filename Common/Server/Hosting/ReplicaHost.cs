@@ -114,7 +114,7 @@ internal sealed class ReplicaHost(
         RefusedDirectory.Check(storage);
         if (directory is not null)
         {
-            KeyringMarker.Check(options.DataDirectory, options.UsesKeys, options.Tokens);
+            KeyringMarker.Check(options.DataDirectory, options.KeyringFolder, options.Tokens);
             KeyringMarker.Note(storage, options.UsesKeys, options.Tokens);
             TopicsVolume.Require(storage, options.ReadMounts());
         }

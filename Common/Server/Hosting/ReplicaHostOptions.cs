@@ -95,7 +95,10 @@ public sealed record ReplicaHostOptions
     public Keyring? Keys { get; init; }
 
     /// <summary>Whether there are any.</summary>
-    public bool UsesKeys => Keys is not null || Keyring.IsChosen;
+    public bool UsesKeys => KeyringFolder is not null;
+
+    /// <summary>The folder of those keys; null: it has none.</summary>
+    internal string? KeyringFolder => Keys?.Folder ?? Keyring.ChosenFolder;
 
     /// <summary>Fills an empty state with what it holds before the first entry; null: nothing.</summary>
     internal Action<IStateMachine>? Preload { get; init; }

@@ -11,7 +11,7 @@ namespace Chorus.Common.Hosting;
 internal static class RecordedServerKeys
 {
     /// <summary>The name of the file.</summary>
-    public const string Name = "server-keys";
+    public const string Name = KeyringUsedFile.ServerKeysName;
 
     /// <summary>Replaces the file, unless it has these keys already.</summary>
     public static void Store(IStorage storage, Keyring keys)

@@ -14,8 +14,8 @@ internal static class KeyPermits
         Ascii.Equals(PeerCodec.SenderOf(header), key.Name);
 
     /// <summary>The owner and its rights.</summary>
-    internal static Principal Principal(this TrustedKey key) => Principals.GetValue(
-        key, static key => new(key.Name, key.Grant.RoleName, key.Grant.Prefixes, hasToken: false, key.Grant.Consumed));
+    internal static Principal Principal(this TrustedKey key) =>
+        Principals.GetValue(key, static key => key.Grant.HeldBy(key.Name, hasToken: false));
 
     /// <summary>Why the owner may not join as it asks to.</summary>
     /// <returns>The response; null: it may, or asks nothing that is understood here.</returns>
@@ -23,13 +23,14 @@ internal static class KeyPermits
     {
         if (JoinRequest.Parser.ParseOrNull(frame)?.Member is not { Kind: not Member.Types.Kind.Observer } member)
             return null;
-        if (key.Role == KeyRole.Member && key.Name == member.Id)
+        bool isMember = key.Principal().Has(Rights.Member);
+        if (isMember && key.Name == member.Id)
             return null;
         string role = key.Role.ToString().ToLowerInvariant();
         return new JoinReply
         {
             Code = Code.BadRequest,
-            Message = key.Role == KeyRole.Member
+            Message = isMember
                 ? $"the CURVE key belongs to {key.Name}, but {member.Id} is trying to join with it"
                 : $"{member.Id} is joining as a voter, but its CURVE key belongs to {key.Name}, which is trusted as "
                     + $"{role} only",

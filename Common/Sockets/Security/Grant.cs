@@ -1,23 +1,25 @@
+using Chorus.Common.Protocol;
+
 namespace Chorus.Common.Messaging;
 
 /// <summary>What the owner of a CURVE key or a token may do: a role, and perhaps a limit to some keys.</summary>
 /// <param name="Role">The role.</param>
 /// <param name="Prefixes">The keys that the owner may use; none: all.</param>
 /// <remarks>
-/// A file holds both in one value, as in <c>writer prefix=app/</c>. <see cref="Consumed"/> has a line of its own.
-/// A running server that cannot read the role of a key keeps the previous one, which may be wider.
+/// A file holds both in one value, as in <c>writer prefix=app/</c>. What only adds rights has lines of its own, which
+/// earlier releases ignore. A running server that cannot read the role of a key keeps the previous one.
 /// </remarks>
 internal sealed record Grant(KeyRole Role, IReadOnlyList<string> Prefixes)
 {
     private const string PrefixMark = "prefix=";
 
-    /// <summary>What a CURVE key has whose file names no role.</summary>
-    public static Grant Default { get; } = new(KeyRole.Client, []);
-
     /// <summary>The prefixes of further topics, on which the owner has only the rights of a consumer.</summary>
     public IReadOnlyList<string> Consumed { get; init; } = [];
 
-    /// <summary>Whether <see cref="Consumed"/> can be added to this role and these prefixes.</summary>
+    /// <summary>The owner's consumers and Kafka groups whose names begin with none of its prefixes.</summary>
+    public IReadOnlyList<string> Consumers { get; init; } = [];
+
+    /// <summary>Whether <see cref="Consumed"/> and <see cref="Consumers"/> fit this role and these prefixes.</summary>
     public bool CanConsumeOthers => Prefixes.Count > 0 && Role is KeyRole.Client or KeyRole.Writer or KeyRole.Consumer;
 
     /// <summary>The role as files and flags name it.</summary>
@@ -48,22 +50,32 @@ internal sealed record Grant(KeyRole Role, IReadOnlyList<string> Prefixes)
         // A role that is narrowed by hand must take effect, even if that leaves a line which no longer fits it.
         if (grant is not { CanConsumeOthers: true })
             return grant;
-        string[] words = values.GetValueOrDefault("consume", "").Split(' ', StringSplitOptions.RemoveEmptyEntries);
-        // A quote or a # begins a comment behind the value, whose words must not become prefixes.
-        if (words.Any(word => word.AsSpan().ContainsAny("\"'#")))
-            return grant;
-        return grant with { Consumed = [.. words.Select(word => Uri.UnescapeDataString(word))] };
+        return grant with { Consumed = ListOf(values, "consume"), Consumers = ListOf(values, "consumers") };
     }
+
+    /// <summary>The caller that has this grant.</summary>
+    public Principal HeldBy(string name, bool hasToken) =>
+        new(name, RoleName, Prefixes, hasToken, Consumed) { Consumers = Consumers };
 
     /// <summary>Its lines in a file.</summary>
-    public string ToLines()
-    {
-        string role = $"    role = \"{RoleName}{Words(PrefixMark, Prefixes)}\"\n";
-        return Consumed.Count == 0 ? role : $"{role}    consume = \"{string.Join(' ', Consumed.Select(Escape))}\"\n";
-    }
+    public string ToLines() => $"    role = \"{RoleName}{Words(PrefixMark, Prefixes)}\"\n"
+        + LineOf("consume", Consumed) + LineOf("consumers", Consumers);
 
     /// <summary>All of it in one line, by which grants are shown and compared.</summary>
-    public override string ToString() => RoleName + Words(PrefixMark, Prefixes) + Words("consume=", Consumed);
+    public override string ToString() =>
+        RoleName + Words(PrefixMark, Prefixes) + Words("consume=", Consumed) + Words("consumer=", Consumers);
+
+    private static string[] ListOf(IReadOnlyDictionary<string, string> values, string name)
+    {
+        string[] words = values.GetValueOrDefault(name, "").Split(' ', StringSplitOptions.RemoveEmptyEntries);
+        // A quote or a # begins a comment behind the value, whose words must not become rights.
+        if (words.Any(word => word.AsSpan().ContainsAny("\"'#")))
+            return [];
+        return [.. words.Select(word => Uri.UnescapeDataString(word))];
+    }
+
+    private static string LineOf(string name, IReadOnlyList<string> list) =>
+        list.Count == 0 ? "" : $"    {name} = \"{string.Join(' ', list.Select(Escape))}\"\n";
 
     private static string Words(string mark, IEnumerable<string> prefixes) =>
         string.Concat(prefixes.Select(prefix => $" {mark}{Escape(prefix)}"));

@@ -10,9 +10,9 @@ internal sealed class GrantSet
     public GrantSet(IEnumerable<CallerGrant> grants)
     {
         Grants = [.. grants];
-        IEnumerable<string> lines = Grants.Select(grant => $"{grant.Fingerprint} {grant.Name} {grant.Role}\n");
-        byte[] hash = SHA256.HashData(Encoding.UTF8.GetBytes(string.Concat(lines.Order(StringComparer.Ordinal))));
-        Digest = BinaryPrimitives.ReadUInt32BigEndian(hash);
+        Digest = DigestOf(Grants.Select(grant => $"{grant.Fingerprint} {grant.Name} {grant.Role}\n"));
+        ConsumersDigest = DigestOf(
+            from grant in Grants where grant.Consumers.Length > 0 select $"{grant.Fingerprint} {grant.Consumers}\n");
     }
 
     public IReadOnlyList<CallerGrant> Grants { get; }
@@ -22,13 +22,20 @@ internal sealed class GrantSet
     /// different releases are compared by it, so its formula must not change.
     /// </summary>
     public uint Digest { get; }
+
+    /// <summary>The same for the consumers that the grants name, which servers before 0.13.0 ignore.</summary>
+    public uint ConsumersDigest { get; }
+
+    private static uint DigestOf(IEnumerable<string> lines) => BinaryPrimitives.ReadUInt32BigEndian(
+        SHA256.HashData(Encoding.UTF8.GetBytes(string.Concat(lines.Order(StringComparer.Ordinal)))));
 }
 
 /// <summary>One trusted key, token or signer.</summary>
 /// <param name="Name">Its owner.</param>
 /// <param name="Fingerprint">See <see cref="Revocations.FingerprintOf"/>.</param>
 /// <param name="Role">The role with its prefixes.</param>
-internal sealed record CallerGrant(string Name, string Fingerprint, string Role)
+/// <param name="Consumers">The consumers that the grant names, with spaces between them.</param>
+internal sealed record CallerGrant(string Name, string Fingerprint, string Role, string Consumers)
 {
     /// <summary>Describes the owner of a public key, or of the hash of a token.</summary>
     public static CallerGrant Of(string name, string credential, Grant grant)
@@ -37,7 +44,9 @@ internal sealed record CallerGrant(string Name, string Fingerprint, string Role)
         {
             Prefixes = [.. grant.Prefixes.Order(StringComparer.Ordinal)],
             Consumed = [.. grant.Consumed.Order(StringComparer.Ordinal)],
+            Consumers = [],
         };
-        return new CallerGrant(name, Revocations.FingerprintOf(credential), sorted.ToString());
+        string consumers = string.Join(' ', grant.Consumers.Order(StringComparer.Ordinal));
+        return new CallerGrant(name, Revocations.FingerprintOf(credential), sorted.ToString(), consumers);
     }
 }

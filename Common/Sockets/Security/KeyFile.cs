@@ -73,7 +73,7 @@ public sealed class KeyFile
     /// <summary>Writes the public half, with what its owner may do.</summary>
     /// <exception cref="KeyringException">The file cannot be written.</exception>
     public void WritePublic(string path, KeyRole? role = null) =>
-        Trust(path, role is { } other && other != Role ? (Grant ?? Grant.Default) with { Role = other } : Grant);
+        Trust(path, role is { } other ? (Grant ?? new Grant(other, [])) with { Role = other } : Grant);
 
     /// <summary>Writes the public half with a role and its prefix limit.</summary>
     /// <exception cref="KeyringException">The file cannot be written.</exception>

@@ -1,3 +1,5 @@
+using Chorus.Common.Protocol;
+
 namespace Chorus.Common.Messaging;
 
 /// <summary>What the owner of a key may do in a cluster.</summary>
@@ -54,14 +56,14 @@ internal static class KeyRules
     /// Whether a key may connect there. The client and transfer ports check each request. The feed cannot: libzmq
     /// serves a subscription before its owner sees it.
     /// </summary>
-    internal static bool Opens(this Grant grant, ZapDomain door) => door switch
+    internal static bool Opens(this Grant grant, ZapDomain door) => grant.HeldBy("", hasToken: false).Has(door switch
     {
-        ZapDomain.Peers => grant.Role == KeyRole.Member,
-        ZapDomain.Joins => grant.Role is KeyRole.Member or KeyRole.Observer,
-        ZapDomain.Log => grant is { Role: not KeyRole.Monitor, Prefixes.Count: 0 },
-        ZapDomain.Clients or ZapDomain.Transfer => true,
-        _ => false,
-    };
+        ZapDomain.Clients or ZapDomain.Transfer => Rights.Status,
+        ZapDomain.Log => Rights.Log,
+        ZapDomain.Joins => Rights.Observe,
+        ZapDomain.Peers => Rights.Member,
+        _ => Rights.Unlisted,
+    });
 
     /// <summary>The domain of a door, as ZAP names it.</summary>
     internal static string Domain(this ZapDomain door) => door switch

@@ -33,6 +33,7 @@ internal sealed class TrustedKeys(string folder)
 {
     private readonly Dictionary<string, (string Text, string PublicKey, TrustedKey Key)> _files = [];
     private readonly Revocations _revocations = new(folder);
+    private volatile Dictionary<string, string> _withoutRole = [];
     private volatile Dictionary<string, TrustedKey> _byKey = [];
     private volatile TrustedKey[] _byNumber = [];
     private volatile int _removals;
@@ -51,6 +52,38 @@ internal sealed class TrustedKeys(string folder)
 
     /// <summary>Whether a key is listed as revoked. For the thread that reads the folder.</summary>
     internal bool IsRevoked(string publicKey) => _revocations.Contains(Revocations.FingerprintOf(publicKey));
+
+    /// <summary>The files of the keys that are refused because they name no role, by public key.</summary>
+    internal IReadOnlyDictionary<string, string> WithoutRole => _withoutRole;
+
+    /// <summary>The files in a keyring whose keys are refused because they name no role.</summary>
+    internal static string[] FindWithoutRole(string keyring)
+    {
+        var keys = new TrustedKeys(Path.Combine(keyring, Keyring.TrustFolder));
+        keys.Read();
+        return [.. keys.WithoutRole.Values.Order(StringComparer.Ordinal)];
+    }
+
+    /// <summary>Refuses a keyring that has such files.</summary>
+    /// <exception cref="KeyringException">It names them.</exception>
+    internal static void RequireRoles(string keyring)
+    {
+        if (FindWithoutRole(keyring) is not [var first, .. var others])
+            return;
+        string more = others.Length > 0 ? $". So it is with {string.Join(", ", others.Select(Path.GetFileName))}" : "";
+        throw new KeyringException(MissingRoleText(first) + more, MissingRoleCure(first));
+    }
+
+    /// <summary>What is wrong with such a file.</summary>
+    internal static string MissingRoleText(string file) => $"{file} names no role, so its owner may do nothing";
+
+    /// <summary>What to do about it.</summary>
+    internal static string MissingRoleCure(string file)
+    {
+        string keyring = Path.GetDirectoryName(Path.GetDirectoryName(file))!;
+        return $"Delete the file, or give it a role: Client access trust {ShellWord.Of(file)} -role ROLE -keyring "
+            + $"{ShellWord.Of(keyring)}. Before 0.13.0, it had the role client";
+    }
 
     /// <summary>Who has a key; null: it is not trusted.</summary>
     internal TrustedKey? Find(string publicKey) =>
@@ -97,6 +130,7 @@ internal sealed class TrustedKeys(string folder)
             return [$"{folder} holds no CURVE key, so the previously trusted ones remain trusted"];
         foreach (string name in _files.Keys.Except(found.Keys).ToArray())
             Remove(name);
+        Dictionary<string, string> withoutRole = [];
         foreach ((string name, string? text) in found)
         {
             if (text is null || (_files.TryGetValue(name, out var known) && known.Text == text))
@@ -108,12 +142,14 @@ internal sealed class TrustedKeys(string folder)
                     Remove(name);
                     continue;
                 }
-                Add(name, text, key);
-                if (key.Grant is null)
+                if (key.Grant is { } grant)
                 {
-                    troubles.Add($"{Path.Combine(folder, name)} names no role, so its owner may write and change the "
-                        + "members. Choose one: Client access trust FILE -role ROLE");
+                    Add(name, text, key, grant);
+                    continue;
                 }
+                Remove(name);
+                string path = withoutRole[key.PublicKey] = Path.Combine(folder, name);
+                troubles.Add($"{MissingRoleText(path)}. {MissingRoleCure(path)}");
             }
             else
             {
@@ -121,12 +157,12 @@ internal sealed class TrustedKeys(string folder)
                     ? ", so the one that it held before is still trusted" : " and is skipped"));
             }
         }
+        _withoutRole = withoutRole;
         return troubles;
     }
 
-    private void Add(string file, string text, KeyFile key)
+    private void Add(string file, string text, KeyFile key, Grant grant)
     {
-        Grant grant = key.Grant ?? Grant.Default;
         if (_files.TryGetValue(file, out var before)
             && (before.PublicKey, before.Key.Name, $"{before.Key.Grant}") == (key.PublicKey, key.Name, $"{grant}"))
         {

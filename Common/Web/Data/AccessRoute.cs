@@ -38,6 +38,7 @@ internal static class AccessRoute
             ["role"] = caller?.Role,
             ["prefixes"] = new JsonArray([.. (caller?.Prefixes ?? []).Select(prefix => (JsonNode)prefix)]),
             ["consume"] = new JsonArray([.. (caller?.Consumed ?? []).Select(prefix => (JsonNode)prefix)]),
+            ["consumers"] = new JsonArray([.. (caller?.Consumers ?? []).Select(name => (JsonNode)name)]),
             ["read"] = refusal is null,
             ["write"] = refusal is null && serves == Store && caller?.Has(Rights.Write) != false,
             ["refusal"] = refusal is null

@@ -28,35 +28,24 @@ internal sealed class DataGuard(HostEndpoint endpoint, bool authenticates, bool 
     /// <summary>Counts the requests that stay open.</summary>
     public StreamLimit Streams { get; } = StreamLimit.Process;
 
-    /// <summary>Refuses the request if its token is limited to other keys, or to other prefixes.</summary>
-    public static void Permit(HttpContext context, ReadOnlySpan<byte> key)
+    /// <summary>Refuses the request unless its token has some rights on a resource.</summary>
+    public static void Require(HttpContext context, Rights needed, Resource resource = default)
     {
-        if (context.Features.Get<TokenCaller>() is { } token && !token.Caller.Covers(key))
-            throw Deny(context, token, token.Caller.OutsidePrefixes);
+        if (context.Features.Get<TokenCaller>() is { } token && token.Caller.Check(needed, resource) is { } denial)
+            throw Deny(context, token, denial);
     }
+
+    /// <summary>The same for the rights of its route on a key, or on all keys with a prefix.</summary>
+    public static void Permit(HttpContext context, ReadOnlySpan<byte> key) =>
+        Require(context, TokenGate.RightsOfRoute(context), Resource.Key(key));
 
     /// <summary>The same for the rights that the request needs on one topic.</summary>
-    public static void PermitTopic(HttpContext context, string topic, Rights needed)
-    {
-        if (context.Features.Get<TokenCaller>() is { } token
-            && token.Caller.CheckTopic(Encoding.UTF8.GetBytes(topic), needed) is { } denial)
-            throw Deny(context, token, denial);
-    }
+    public static void PermitTopic(HttpContext context, string topic, Rights needed) =>
+        Require(context, needed, Resource.Topic(topic));
 
     /// <summary>The same for a listing of the topics that begin with a prefix.</summary>
-    public static void PermitTopicListing(HttpContext context, string prefix)
-    {
-        if (context.Features.Get<TokenCaller>() is { } token
-            && !token.Caller.CoversTopicListing(Encoding.UTF8.GetBytes(prefix)))
-            throw Deny(context, token, token.Caller.OutsidePrefixes);
-    }
-
-    /// <summary>Refuses a request that needs more rights than its route does, unless its token has them.</summary>
-    public static void Require(HttpContext context, Rights needed)
-    {
-        if (context.Features.Get<TokenCaller>() is { } token && token.Caller.Check(needed) is { } denial)
-            throw Deny(context, token, denial);
-    }
+    public static void PermitTopicListing(HttpContext context, string prefix) =>
+        Require(context, Rights.Read, Resource.TopicListing(Encoding.UTF8.GetBytes(prefix)));
 
     /// <summary>Makes the handler of a route.</summary>
     public RequestDelegate Wrap(Func<HttpContext, Task> answer) => async context =>

@@ -41,7 +41,7 @@ internal static class PageRoutes
         string consumer = context.Request.Query["consumer"].FirstOrDefault() ?? "";
         try
         {
-            DataGuard.PermitTopic(context, topic, Rights.Read);
+            DataGuard.PermitTopic(context, topic, TokenGate.RightsOfRoute(context));
             if (topic.Length == 0 || consumer.Length == 0)
             {
                 throw new ProblemException(

@@ -20,9 +20,7 @@ internal static class TopicRequest
     public static string ConsumerToMove(HttpContext context)
     {
         string consumer = NameOf(context, "consumer");
-        Rights needed = ConsumerRights.OfConsumer(consumer);
-        DataGuard.Require(context, needed);
-        DataGuard.PermitTopic(context, NameOf(context, "topic"), needed);
+        DataGuard.Require(context, Rights.Consume, Resource.Consumer(NameOf(context, "topic"), consumer));
         return consumer;
     }
 

@@ -1,4 +1,5 @@
 using System.Net;
+using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
@@ -111,10 +112,56 @@ public sealed class AccessRuleTests : IDisposable
     }
 
     [Fact]
-    public void A_trusted_key_without_a_role_is_reported()
+    public void A_key_that_loses_its_role_is_no_longer_trusted_and_its_file_is_named()
     {
-        _keys.Make("alice").WritePublic(_keys.TrustedFile("alice"));
-        Assert.Contains("alice.key names no role", Assert.Single(new TrustedKeys(_keys.TrustedPath).Read()));
+        KeyFile key = _keys.Make("alice", KeyRole.Reader);
+        var trusted = new TrustedKeys(_keys.TrustedPath);
+        trusted.Read();
+        TrustedKey connected = trusted.Find(key.PublicKey)!;
+
+        key.Trust(_keys.TrustedFile("alice"), null);
+
+        Assert.Matches("alice.key names no role.*Client access trust", Assert.Single(trusted.Read()));
+        Assert.False(connected.IsTrusted);
+        Assert.Null(trusted.Find(key.PublicKey));
+    }
+
+    [Fact]
+    public void A_named_consumer_leaves_the_role_and_the_digest_of_release_0_12_as_they_are()
+    {
+        var plain = new Grant(KeyRole.Consumer, ["stats"]);
+        Grant named = plain with { Consumers = ["counter"] };
+        GrantSet[] sets = [.. ((Grant[])[plain, named]).Select(one => new GrantSet([CallerGrant.Of("a", "k", one)]))];
+
+        Assert.StartsWith(plain.ToLines(), named.ToLines());
+        Assert.Equal(sets[0].Digest, sets[1].Digest);
+        Assert.NotEqual(sets[0].ConsumersDigest, sets[1].ConsumersDigest);
+    }
+
+    [Theory]
+    [InlineData("billing.worker", null)]
+    [InlineData("counter", "the token of stats may")]
+    [InlineData("mailer", "the CURVE key of billing and the CURVE key of stats and the token of stats may")]
+    [InlineData("replay/a/b", null)]
+    public void Before_the_upgrade_a_consumer_is_named_if_its_likely_caller_would_be_refused(
+        string consumer, string? callers)
+    {
+        var stats = new Grant(KeyRole.Consumer, ["stats"]) { Consumed = ["orders"] };
+        Principal[] grants =
+        [
+            new Grant(KeyRole.Writer, ["orders"]).HeldBy("shop", hasToken: false),
+            (new Grant(KeyRole.Writer, ["billing."]) { Consumed = ["orders"] }).HeldBy("billing", hasToken: false),
+            (stats with { Consumers = ["counter"] }).HeldBy("stats", hasToken: false),
+            stats.HeldBy("stats", hasToken: true),
+        ];
+        var topic = new TopicInfo { Name = "orders", Consumers = { new ConsumerInfo { Name = consumer } } };
+
+        string[] messages = [.. ConsumerGrantAdvice.Of([topic], grants).Select(finding => finding.Message)];
+
+        if (callers is null)
+            Assert.Empty(messages);
+        else
+            Assert.StartsWith($"after the upgrade, {callers}", Assert.Single(messages));
     }
 
     [Fact]

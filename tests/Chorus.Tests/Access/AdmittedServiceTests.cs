@@ -139,7 +139,7 @@ public sealed class AdmittedServiceTests : IDisposable
     private async Task BillWithEffectsAsync(KeyValueStore service, int until)
     {
         await foreach (ConsumedMessage<string> order in
-            service.Topic("orders").ConsumeAsync<string>("effects", cancellation: _patience.Token))
+            service.Topic("orders").ConsumeAsync<string>("billing.effects", cancellation: _patience.Token))
         {
             await order.CommitAsync(
                 new KeyValueTransaction().Set("billing/last", order.Value).Publish("billing.effects", order.Value));

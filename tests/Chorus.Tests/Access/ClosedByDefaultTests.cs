@@ -1,4 +1,6 @@
 using System.Net;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 using Chorus.Tests.Keys;
@@ -62,6 +64,54 @@ public sealed class ClosedByDefaultTests : IDisposable
         Assert.Equal(ExitCodes.Ok, Check(program, Keyring));
     }
 
+    [Theory]
+    [InlineData("Kvstore")]
+    [InlineData("Logger")]
+    public void Client_certificates_do_not_replace_tokens_and_an_upgrade_asks_first(string program)
+    {
+        string[] flags = [.. Keyring, .. CertificateFlags()];
+        Assert.Equal(ExitCodes.Ok, Check(program, flags));
+        MarkAsOfLastRelease(program);
+
+        AssertRefused(program, flags, "only a certificate");
+
+        Assert.Equal(ExitCodes.Ok, Check(program, [.. flags, "-auth"]));
+        Assert.Equal(ExitCodes.Ok, Check(program, [.. flags, "-auth=false"]));
+    }
+
+    [Theory]
+    [InlineData("Kvstore")]
+    [InlineData("Logger")]
+    public void A_key_without_a_role_fails_the_check_and_stops_only_the_first_start_after_an_upgrade(string program)
+    {
+        _keys.Make("alice").WritePublic(_keys.TrustedFile("alice"));
+        Assert.Equal(HttpStatusCode.Unauthorized, StatusOfMetrics(program, Keyring));
+        Assert.Equal(ExitCodes.Failed, Check(program, Keyring));
+        MarkAsOfLastRelease(program);
+
+        using ProgramProcess server = Launch(program, Keyring);
+
+        Assert.Equal(ExitCodes.Failed, server.AwaitExit());
+        Waiting.Until(() => server.HasWarnedOf("alice.key names no role"), "the error names the file");
+    }
+
+    private void MarkAsOfLastRelease(string program)
+    {
+        Common.Log.NodeDirectory.Open(Path.GetDirectoryName(Marker)!, "a", isObserver: program == "Logger").Dispose();
+        File.WriteAllText(Marker, "ports closed\n");
+    }
+
+    private string[] CertificateFlags()
+    {
+        using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        var request = new CertificateRequest("CN=localhost", key, HashAlgorithmName.SHA256);
+        DateTimeOffset now = DateTimeOffset.UtcNow;
+        using X509Certificate2 certificate = request.CreateSelfSigned(now.AddDays(-1), now.AddDays(1));
+        string file = Path.Combine(_folder.Path, "tls.pem");
+        KeyFile.Write(file, $"{certificate.ExportCertificatePem()}\n{key.ExportPkcs8PrivateKeyPem()}\n");
+        return ["-tls-cert", file, "-tls-key", file, "-tls-client-ca", file];
+    }
+
     private ProgramProcess Launch(string program, string[] flags)
     {
         string[] own = program == "Logger"
@@ -93,9 +143,9 @@ public sealed class ClosedByDefaultTests : IDisposable
     // The server is killed only when it has noted how it was started.
     private HttpStatusCode StatusOfMetrics(string program, string[] flags)
     {
-        bool isOpen = flags.Contains("-auth=false");
+        string noted = flags.Contains("-auth=false") ? "tokens waived\n" : "tokens required\n";
         using ProgramProcess server = Launch(program, flags);
-        Waiting.Until(() => File.Exists(Marker) && (File.ReadAllText(Marker) == "") == isOpen, "the start is noted");
+        Waiting.Until(() => File.Exists(Marker) && File.ReadAllText(Marker) == noted, "the start is noted");
         Waiting.Until(() => StatusOf("livez") == HttpStatusCode.OK, "/livez answers without a token");
         return StatusOf("metrics")!.Value;
     }

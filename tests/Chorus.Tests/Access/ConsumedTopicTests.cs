@@ -12,7 +12,11 @@ namespace Chorus.Tests.Access;
 [Trait("Needs", "libzmq")]
 public sealed class ConsumedTopicTests(GuardedServer server)
 {
-    private static readonly Principal Caller = new("a", "writer", ["own/"], hasToken: false, ["theirs/"]);
+    private static readonly Principal Caller = new("a", "writer", ["own/"], hasToken: false, ["theirs/"])
+    {
+        Consumers = ["c"],
+    };
+
     private static readonly TopicStep Commit = new() { Kind = Kind.Commit, Topic = "theirs/t", Consumer = "c" };
 
     [Theory]
@@ -43,6 +47,26 @@ public sealed class ConsumedTopicTests(GuardedServer server)
 
         Assert.Equal(isVisible, Permissions.Check(Caller, Request.ReadFieldNumber, listing, true, out _) is null);
         Assert.Equal(isVisible, !VisibleTopics.HidesFinding("dead_letters", name, Caller));
+    }
+
+    [Theory]
+    [InlineData("{theirs/t}.c.dead", true)]
+    [InlineData("{theirs/t}.own/a.b.dead", true)]
+    [InlineData("{theirs/t}.other.dead", false)]
+    [InlineData("{own/t}.other.dead", true)]
+    [InlineData("{own/t}.own/a.b.dead", true)]
+    [InlineData("{own/t}.a.b.dead", false)]
+    [InlineData("{other}.c.dead", false)]
+    public void Dead_letters_go_with_the_name_of_their_consumer(string topic, bool isAllowed) =>
+        Assert.Equal(isAllowed, Caller.Has(Rights.Read | Rights.Consume, Resource.Topic(topic)));
+
+    [Fact]
+    public void A_prefix_does_not_cover_a_kafka_group_by_the_escape_in_its_name()
+    {
+        var caller = new Principal("a", "consumer", ["app_"], hasToken: true, ["orders"]);
+
+        Assert.True(caller.Has(Rights.Consume, Resource.Consumer("orders", "app_x")));
+        Assert.False(caller.Has(Rights.Consume, Resource.Consumer("orders", KafkaGroupNames.NameOf("app@x"))));
     }
 
     [Fact]

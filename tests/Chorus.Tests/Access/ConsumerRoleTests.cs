@@ -14,7 +14,7 @@ public sealed class ConsumerRoleTests(GuardedServer server)
 {
     private const string Letters = "{own/t}.c.dead";
 
-    private static readonly Principal Caller = new("a", "consumer", ["own/"], hasToken: false);
+    private static readonly Principal Caller = new("a", "consumer", ["own/"], hasToken: false) { Consumers = ["c"] };
 
     [Theory]
     [InlineData(Letters, true)]

@@ -19,10 +19,14 @@ public sealed class GuardedServer : ICollectionFixture<GuardedServer>, IDisposab
     public const string Collection = "access";
     public const string Origin = "https://shop.example";
 
+    /// <summary>Each caller with prefixes that may consume has this name in its grant.</summary>
+    public const string NamedConsumer = "c";
+
     private readonly TemporaryDirectory _folder = new();
     private readonly int[] _ports = FreePorts.Take(3);
     private readonly List<User> _users = [];
     private readonly HttpClient _http;
+    private readonly ProgramProcess _logger = new("Logger");
 
     public GuardedServer()
     {
@@ -34,8 +38,9 @@ public sealed class GuardedServer : ICollectionFixture<GuardedServer>, IDisposab
             .. from role in Enum.GetValues<KeyRole>()
                let grant = new Grant(role, ["also/", "own/", "team_"])
                where grant.IsValid
-               select Add($"limited-{role.Name()}", grant),
-            Add("service", new Grant(KeyRole.Writer, ["also/", "own/", "re"]) { Consumed = ["theirs/"] }),
+               select Add($"limited-{role.Name()}", WithConsumer(grant)),
+            Add("service", WithConsumer(new(KeyRole.Writer, ["also/", "own/", "re"]) { Consumed = ["theirs/"] })),
+            Add("guest", WithConsumer(new(KeyRole.Consumer, ["also/", "own/"]) { Consumed = ["theirs/"] })),
             Add("stranger", null),
         ];
         _http = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{_ports[0]}/") };
@@ -62,6 +67,16 @@ public sealed class GuardedServer : ICollectionFixture<GuardedServer>, IDisposab
 
     internal ReplicaProcess Process { get; }
 
+    internal GuardedPorts Ports =>
+        new(Process.Client, Process.Transfer, Process.Feed, $"http://127.0.0.1:{_ports[0]}", KafkaAddress)
+        {
+            Join = Process.Join,
+            Peer = Process.Peer,
+        };
+
+    /// <summary>The ports of a Logger with the same keyring, which the first use starts.</summary>
+    internal GuardedPorts LoggerPorts => field ??= StartLogger();
+
     /// <summary>Every role, with and without a prefix limit, and a caller that is not trusted.</summary>
     internal User[] Everyone { get; }
 
@@ -79,7 +94,7 @@ public sealed class GuardedServer : ICollectionFixture<GuardedServer>, IDisposab
     internal User Add(string name, Grant? grant)
     {
         KeyFile key = Keys.Make(name);
-        var file = TokenFile.Create(name, grant ?? Grant.Default, out string token);
+        var file = TokenFile.Create(name, grant ?? new Grant(KeyRole.Client, []), out string token);
         if (grant is not null)
         {
             key.Trust(Keys.TrustedFile(name), grant);
@@ -110,9 +125,48 @@ public sealed class GuardedServer : ICollectionFixture<GuardedServer>, IDisposab
         _users.ForEach(user => user.Dispose());
         Store.Client.Dispose();
         _http.Dispose();
+        _logger.Dispose();
         Process.Dispose();
         _folder.Dispose();
     }
+
+    private static Grant WithConsumer(Grant grant) =>
+        grant.CanConsumeOthers ? grant with { Consumers = [NamedConsumer] } : grant;
+
+    private GuardedPorts StartLogger()
+    {
+        string[] addresses = [.. FreePorts.Take(5).Select(port => $"127.0.0.1:{port}")];
+        var ports = new GuardedPorts(addresses[0], addresses[0], addresses[1], $"http://{addresses[2]}", addresses[3]);
+        _logger.Launch(
+        [
+            "-id", "observer", "-keyring", Keys.Path, "-logfolder", _folder.Path, "-join", Process.Join,
+            "-hrecov", ports.Transfer, "-feed", ports.Feed, "-http", addresses[2], "-kafka", ports.Kafka,
+            "-raft", addresses[4],
+        ]);
+        Waiting.Until(() => IsReady($"{ports.Http}/readyz"), "the Logger is ready");
+        return ports;
+    }
+
+    private bool IsReady(string url)
+    {
+        try
+        {
+            using HttpResponseMessage response = _http.Send(new HttpRequestMessage(HttpMethod.Get, url));
+            return response.IsSuccessStatusCode;
+        }
+        catch (HttpRequestException)
+        {
+            return false;
+        }
+    }
+}
+
+/// <summary>The addresses of a replica, or of a Logger, which answers clients at its transfer port.</summary>
+internal sealed record GuardedPorts(string Client, string Transfer, string Feed, string Http, string Kafka)
+{
+    public string Join { get; init; } = "";
+
+    public string Peer { get; init; } = "";
 }
 
 /// <summary>The owner of a CURVE key and a token, at each port of a <see cref="GuardedServer"/>.</summary>
@@ -123,8 +177,7 @@ internal sealed class User(GuardedServer server, string name, Grant? grant, stri
     private readonly ZmqContext _context = new(server.Keys.Open(name));
     private readonly ZmqMessage _frame = new();
     private readonly List<IDisposable> _open = [];
-    private DealerSocket? _clients;
-    private DealerSocket? _transfer;
+    private readonly Dictionary<(string Address, bool IsTransfer), ZmqSocket> _kept = [];
     private ulong _lastId;
 
     public string Name => name;
@@ -135,9 +188,10 @@ internal sealed class User(GuardedServer server, string name, Grant? grant, stri
 
     /// <summary>Connects; the socket ends with this user.</summary>
     /// <returns>The first event is the result of the handshake.</returns>
-    public (ZmqSocket Socket, SocketMonitor Events) Connect(string address)
+    public (ZmqSocket Socket, SocketMonitor Events) Connect(string address, bool isFeed = false)
     {
-        ZmqSocket socket = address == server.Process.Feed ? new SubscriberSocket(_context) : new DealerSocket(_context);
+        isFeed |= address == server.Process.Feed;
+        ZmqSocket socket = isFeed ? new SubscriberSocket(_context) : new DealerSocket(_context);
         socket.Options.ReceiveTimeoutMs = PatienceMs;
         var events = new SocketMonitor(socket);
         _open.AddRange(events, socket);
@@ -145,9 +199,9 @@ internal sealed class User(GuardedServer server, string name, Grant? grant, stri
         return (socket, events);
     }
 
-    public bool CanConnect(string address)
+    public bool CanConnect(string address, bool isFeed = false)
     {
-        SocketMonitor events = Connect(address).Events;
+        SocketMonitor events = Connect(address, isFeed).Events;
         SocketEvent happened = default;
         Waiting.Until(() => events.TryReceive(out happened), $"the handshake of {name} at {address}");
         return happened.Kind == SocketEventKind.HandshakeSucceeded;
@@ -162,14 +216,14 @@ internal sealed class User(GuardedServer server, string name, Grant? grant, stri
     }
 
     /// <summary>Sends a request to the client port.</summary>
-    public Response Ask(Request request)
+    public Response Ask(Request request, string? address = null)
     {
-        _clients ??= (DealerSocket)Connect(server.Process.Client).Socket;
+        ZmqSocket socket = KeptSocket(address ?? server.Process.Client, isTransfer: false);
         request.Id = ++_lastId;
-        _clients.SendFrame(new Requests { Requests_ = { request } }.ToByteArray());
+        socket.SendFrame(new Requests { Requests_ = { request } }.ToByteArray());
         while (true)
         {
-            if (Responses.Parser.ParseFrom(Receive(_clients)).Responses_.FirstOrDefault(one => one.Id == _lastId)
+            if (Responses.Parser.ParseFrom(Receive(socket)).Responses_.FirstOrDefault(one => one.Id == _lastId)
                 is { } response)
                 return response;
         }
@@ -184,21 +238,21 @@ internal sealed class User(GuardedServer server, string name, Grant? grant, stri
     }
 
     /// <summary>Whether the transfer port takes a message. Most have no response, so a Describe follows.</summary>
-    public bool Transfers(TransferMessageType type)
+    public bool Transfers(TransferMessageType type, string? address = null)
     {
-        _transfer ??= (DealerSocket)Connect(server.Process.Transfer).Socket;
+        ZmqSocket socket = KeptSocket(address ?? server.Process.Transfer, isTransfer: true);
         ulong stream = ++_lastId;
-        Send(_transfer, new TransferHeader
+        Send(socket, new TransferHeader
         {
             Type = type,
             Content = TransferContent.Log,
             Stream = stream,
             First = new(1),
         });
-        Send(_transfer, new TransferHeader { Type = TransferMessageType.Describe, Stream = ++_lastId });
+        Send(socket, new TransferHeader { Type = TransferMessageType.Describe, Stream = ++_lastId });
         for (bool isTaken = true; ;)
         {
-            Assert.True(TransferHeader.TryDecode(Receive(_transfer), out TransferHeader response));
+            Assert.True(TransferHeader.TryDecode(Receive(socket), out TransferHeader response));
             isTaken &= (response.Type, response.Stream) != (TransferMessageType.Refused, stream)
                 || response.Refusal == TransferRefusal.BadRequest;
             if (response.Stream == _lastId)
@@ -229,5 +283,12 @@ internal sealed class User(GuardedServer server, string name, Grant? grant, stri
         _open.ForEach(one => one.Dispose());
         _frame.Dispose();
         _context.Dispose();
+    }
+
+    private ZmqSocket KeptSocket(string address, bool isTransfer)
+    {
+        if (!_kept.TryGetValue((address, isTransfer), out ZmqSocket? socket))
+            _kept[(address, isTransfer)] = socket = Connect(address).Socket;
+        return socket;
     }
 }

@@ -89,6 +89,63 @@ public sealed class KeyringCommandTests : IDisposable
     }
 
     [Theory]
+    [InlineData("-role consumer", "consumer prefix=a consume=t consumer=c")]
+    [InlineData("-role reader", "reader prefix=a")]
+    [InlineData("-consumer d", "writer prefix=a consume=t consumer=d")]
+    [InlineData("-prefix b", "writer prefix=b")]
+    [InlineData("-role reader -all-keys", "reader")]
+    [InlineData("-role monitor", "monitor")]
+    [InlineData("-role observer", null)]
+    [InlineData("-prefix b -all-keys", null)]
+    [InlineData("-role reader -consumer d", null)]
+    public void A_change_of_a_grant_widens_only_what_a_flag_names(string flags, string? result)
+    {
+        string[] grant = ["-role", "writer", "-prefix", "a", "-consume", "t", "-consumer", "c"];
+        Assert.Equal(0, _program.Run(["access", "new", "shop", .. grant]));
+        Assert.Equal(0, _program.Run(["access", "token", "shop", .. grant]));
+        Assert.Equal(0, _program.Run("access", "rotate", "shop"));
+        string hash = KeyFile.ValuesOf(File.ReadAllText(Path.Combine(Keys, "trusted", "shop.token")))["sha256"];
+
+        foreach (string file in (string[])["keys/shop.key", "keys/trusted/shop.token"])
+            Assert.Equal(result is null ? 2 : 0, _program.Run(["access", "trust", file, .. flags.Split(' ')]));
+
+        Assert.All(Directory.GetFiles(Path.Combine(Keys, "trusted")), file =>
+        {
+            Dictionary<string, string> values = KeyFile.ValuesOf(File.ReadAllText(file));
+            Assert.Equal(result ?? "writer prefix=a consume=t consumer=c", $"{Grant.FromValues(values)}");
+            Assert.Equal(hash, values.GetValueOrDefault("sha256", hash));
+        });
+    }
+
+    [Fact]
+    public void Neither_the_role_monitor_nor_a_revocation_is_a_way_to_lose_the_prefixes()
+    {
+        Assert.Equal(0, _program.Run("access", "new", "shop,node0", "-role", "writer", "-prefix", "a"));
+        File.Copy(Path.Combine(Keys, "trusted", "shop.key"), Path.Combine(_program.Folder, "copy.key"));
+        Assert.Equal(0, _program.Run("access", "trust", "keys/shop.key", "-role", "monitor"));
+
+        Assert.Equal(2, _program.Run("access", "trust", "keys/shop.key", "-role", "reader"));
+
+        Assert.Equal(0, _program.Run("access", "revoke", "shop"));
+        Assert.Equal(0, _program.Run("access", "trust", "copy.key", "-role", "reader"));
+        Assert.Contains("trusted as reader prefix=a", _program.Out, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_rotation_gives_a_key_without_a_role_none()
+    {
+        Assert.Equal(0, _program.Run("access", "new", "alice", "-role", "reader"));
+        string trusted = Path.Combine(Keys, "trusted", "alice.key");
+        File.Copy(Path.Combine(Keys, "alice.key"), trusted, overwrite: true);
+
+        Assert.Equal(0, _program.Run("access", "rotate", "alice"));
+
+        Assert.Null(KeyFile.Read(trusted).Role);
+    }
+
+    [Theory]
+    [InlineData("-role consumer -consumer c", "needs -prefix")]
+    [InlineData("-role consumer -prefix a -consumer c,d", "Repeat the flag")]
     [InlineData("-consume orders", "needs -prefix")]
     [InlineData("-role writer -consume orders", "needs -prefix")]
     [InlineData("-role reader -prefix a -consume orders", "role reader")]

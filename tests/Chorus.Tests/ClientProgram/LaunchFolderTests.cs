@@ -1,5 +1,6 @@
 using System.Security.Cryptography.X509Certificates;
 using Chorus.Client.Cluster;
+using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
@@ -10,7 +11,7 @@ namespace Chorus.Tests.ClientProgram;
 public sealed class LaunchFolderTests : IDisposable
 {
     private static readonly ClusterPlan Plan = ServicePlanTests.Request.NewPlan();
-    private static readonly Grant Writer = new(KeyRole.Writer, ["shop."]);
+    private static readonly GrantChange Writer = new(KeyRole.Writer, ["shop."], [], [], AllKeys: false);
 
     private readonly ClusterFolder _folder = new(Directory.CreateTempSubdirectory("chorus-launch").FullName);
     private readonly List<string> _warnings = [];
@@ -75,6 +76,18 @@ public sealed class LaunchFolderTests : IDisposable
     }
 
     [Fact]
+    public void An_admission_with_another_role_keeps_the_prefixes()
+    {
+        CertificateAt(days: 0);
+        Admit("shop", "out", Writer);
+
+        Admit("shop", "out", GrantChange.None with { Role = KeyRole.Reader });
+
+        Assert.Contains("\"reader prefix=shop.\"", Read("keys/trusted/shop.key"));
+        Assert.Contains("\"reader prefix=shop.\"", Read("keys/trusted/shop.token"));
+    }
+
+    [Fact]
     public void An_interrupted_admission_continues_with_the_same_secrets()
     {
         CertificateAt(days: 0);
@@ -83,7 +96,7 @@ public sealed class LaunchFolderTests : IDisposable
         File.Delete(Keys.TokenOf("shop"));
         File.Delete(_folder.PathOf("out/addresses.json"));
 
-        Admit("shop", "out", grant: null);
+        Admit("shop", "out", change: null);
 
         Assert.Equal(grants, Read("keys/trusted/shop.key") + Read("keys/trusted/shop.token"));
         Assert.Equal(
@@ -138,10 +151,10 @@ public sealed class LaunchFolderTests : IDisposable
 
     private string Read(string file) => File.ReadAllText(_folder.PathOf(file));
 
-    private void Admit(string name, string folder, Grant? grant)
+    private void Admit(string name, string folder, GrantChange? change)
     {
         Keys.EnsureAll(Plan);
-        new ApplicationFolder(_folder, name, _folder.PathOf(folder)).Admit(Plan, grant);
+        new ApplicationFolder(_folder, name, _folder.PathOf(folder)).Admit(Plan, change ?? GrantChange.None);
     }
 
     private string CertificateAt(int days, bool renews = false)

@@ -15,7 +15,7 @@ public sealed class ProjectTests
     {
         ["Raft"] = [],
         ["Protocol"] = [],
-        ["Sockets"] = [],
+        ["Sockets"] = ["Protocol"],
         ["Client.Core"] = ["Protocol", "Sockets"],
         ["Engine"] = ["Raft", "Protocol"],
         ["Client"] = ["Client.Core", "Engine"],

@@ -31,6 +31,11 @@ public sealed class ReferenceTests
         Check("docs/findings.md", "`FindingCatalogue`", FindingReference.Text());
 
     [Fact]
+    public void The_tables_of_roles_and_prefixes_are_current() => Assert.True(
+        WriteOrCompare(RoleReference.Page, RoleReference.Update(Repository.Read(RoleReference.Page))),
+        $"{RoleReference.Page} is out of date. Run: {WriteCommand}");
+
+    [Fact]
     public void Every_page_links_to_the_index_and_a_long_one_lists_its_contents() => Repository.Expect(
         $"The lines below the title are out of date. Run: {WriteCommand}",
         PageNavigation.Pages.Where(page => !WriteOrCompare(page, Repository.Read(page))));

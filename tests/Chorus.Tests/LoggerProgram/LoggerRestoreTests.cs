@@ -346,17 +346,19 @@ public sealed class LoggerRestoreTests : IDisposable
         Assert.Equal(["restore", Folder("log0")], restore.Arguments(withoutLogger));
     }
 
-    [Fact]
-    public async Task What_is_restored_from_an_encrypted_cluster_needs_a_keyring_too()
+    [Theory]
+    [InlineData(KeyringMarker.Name)]
+    [InlineData(RecordedServerKeys.Name)]
+    public async Task What_is_restored_from_an_encrypted_cluster_needs_a_keyring_too(string trace)
     {
         await RecordFilesAsync(1);
-        File.WriteAllText(Path.Combine(Folder("log0"), KeyringMarker.Name), "");
+        File.WriteAllText(Path.Combine(Folder("log0"), trace), "");
         BootRestore restore = new BootRestore("log0", Cluster: null, To: null).Locate(_program.Folder);
 
         Restore("log0", "-data", "n0", "-id", "n0");
 
-        Assert.Throws<ChorusException>(() => KeyringMarker.Check(Folder("n0"), usesKeys: false, TokenRule.Unneeded));
-        KeyringMarker.Check(Folder("n0"), usesKeys: true, TokenRule.Implied);
+        Assert.Throws<ChorusException>(() => KeyringMarker.Check(Folder("n0"), keyring: null, TokenRule.Unneeded));
+        KeyringMarker.Check(Folder("n0"), keyring: "keys", TokenRule.Implied);
         Assert.Throws<ChorusException>(() => new BootRequest(1) { Restore = restore }.NewPlan());
         Assert.NotEmpty(new BootRequest(1) { Restore = restore, Keyring = "keys" }.NewPlan().Keyring);
     }

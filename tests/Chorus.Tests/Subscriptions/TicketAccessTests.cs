@@ -41,7 +41,7 @@ public sealed class TicketAccessTests(GuardedServer server) : IAsyncLifetime
     public async Task Of_all_routes_a_ticket_opens_only_the_reading_of_its_topic()
     {
         List<string> opened = [];
-        string[] routes = [.. AccessTableTests.Routes(), "GET /no/route", "PUT /topic/{topic}/messages"];
+        string[] routes = [.. HttpRows.RoutesOfReplica(), "GET /no/route", "PUT /topic/{topic}/messages"];
         foreach (string route in routes)
         {
             string method = route.Split(' ')[0];

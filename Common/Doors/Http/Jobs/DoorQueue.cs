@@ -33,7 +33,7 @@ internal sealed class DoorQueue(HttpContext context, TopicRequests requests, Job
             throw new ProblemException(Problem.BadRequest($"the dead-letter topic is not valid: {error}", Cure));
         if (DeadLetters.AreInDifferentSlots(requests.Client, name, Topic))
             throw new ProblemException(Problem.BadRequest($"{name} needs the same {{tag}} as {Topic}", Cure));
-        Rights needed = name == JobRules.DeadLettersOf(Topic, Consumer) ? Rights.Consume : Rights.Write;
+        Rights needed = ConsumerRights.OfDeadLetters(Topic, Consumer, name);
         DataGuard.Require(context, needed);
         try
         {

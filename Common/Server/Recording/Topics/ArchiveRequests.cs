@@ -156,7 +156,7 @@ internal sealed class ArchiveRequests(
         {
             fetches.Add(new AdmittedFetch(request.Id, topic, fetch));
         }
-        else if (caller?.Check(Rights.Administer) is { } refusal)
+        else if (caller?.Check(Permissions.OfArchive(fetch.Action)) is { } refusal)
         {
             access.Refused(caller.Description, address, "change the archive", refusal.Message);
             Fail(request, refusal.Code, refusal.Message, refusal.Cure, RefusalReason.Denied);

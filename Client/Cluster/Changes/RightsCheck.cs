@@ -1,0 +1,39 @@
+using Chorus.Client.Commands;
+using Chorus.Common.Health;
+using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary>Finds the callers that an upgrade would lock out, before any server is stopped.</summary>
+internal static class RightsCheck
+{
+    /// <summary>Refuses a key without a role, and asks for <c>-yes</c> if a consumer may be refused.</summary>
+    public static async Task RunAsync(Launcher launcher)
+    {
+        LaunchContext context = launcher.Context;
+        // The trial of the flags has used other keys than these.
+        if (launcher.Plan.MakesKeys)
+            TrustedKeys.RequireRoles(context.Folder.Keys);
+        GroupClient client = launcher.ClientOf(0);
+        GroupStatus status = await client.StatusAsync().ConfigureAwait(false);
+        if (!status.Voters.Select(status.VersionOf).OfType<string>().Any(ConsumerGrantAdvice.IsDue))
+            return;
+        Finding[] findings =
+        [
+            .. await client.DiagnoseAsync(FindingCatalogue.KeyWithoutRole, FindingCatalogue.ConsumerNotGranted)
+                .ConfigureAwait(false),
+        ];
+        if (Array.Find(findings, finding => finding.Kind == FindingCatalogue.KeyWithoutRole) is { } key)
+            throw ChorusException.Failed("keys", key.Message, key.Cure);
+        foreach (Finding finding in findings)
+            context.Warn($"{finding.Message}. {finding.Cure}");
+        if (findings.Length > 0 && !context.IsConfirmed)
+        {
+            throw ChorusException.Failed(
+                "refused", "the upgrade may lock out the consumers that are named above; nothing was changed",
+                "Add them to the grants of their callers. If the others are run by writers of their topics, or by "
+                    + "nobody, repeat the command with -yes (before any --)");
+        }
+    }
+}

@@ -1,0 +1,74 @@
+namespace Chorus.Common.Protocol;
+
+/// <summary>Why a caller may not do something, and what to do about it.</summary>
+internal sealed record Denial(string Message, string Cure)
+{
+    /// <summary>Its code at the client port. Released clients know the default for what their role excludes.</summary>
+    public Code Code { get; init; } = Code.BadRequest;
+
+    /// <summary>Puts a ruling of <see cref="Principal"/> into words.</summary>
+    public static Denial Of(Principal caller, Ruling ruling, Rights needed, Resource resource)
+    {
+        switch (ruling)
+        {
+            case Ruling.ExcludedByRole:
+                return OfRole(caller, needed & ~Principal.RightsOf(caller.Role));
+            case Ruling.ExcludedByLimit:
+                return new Denial(
+                    $"{LimitOf(caller)}, which excludes the log and administration",
+                    $"Use a {(caller.HasToken ? "token" : "CURVE key")} without a prefix limit");
+            case Ruling.OnlyConsumes:
+                // This avoids ConsumerRights.DenialText, at which a worker stops: other jobs' effects may be allowed.
+                return new Denial(
+                    $"{caller.Description} may consume topics that begin with {Quote(caller.Consumed)}, but not "
+                        + "publish to or manage them",
+                    $"Write to topics that begin with {Quote(caller.Prefixes)}, or ask a writer of that topic");
+            case Ruling.OthersConsumer:
+                return OfConsumer(caller, "act as", resource.ConsumerName);
+            case Ruling.OthersDeadLetters:
+                JobRules.TrySplitDeadLetters(resource.Name, out _, out string consumer);
+                return OfConsumer(caller, "use the dead letters of", consumer);
+            default:
+                return new Denial(
+                    LimitOf(caller),
+                    "Use only keys, topics and Kafka groups with such names; a listing or a watch must name such a "
+                        + "prefix");
+        }
+    }
+
+    private static Denial OfRole(Principal caller, Rights missing)
+    {
+        if ((missing & (Rights.Member | Rights.Observe)) != Rights.None)
+            return new Denial("only the members of the cluster may send this request", "");
+        string role = missing.HasFlag(Rights.Administer) ? "client"
+            : missing.HasFlag(Rights.Write) ? "writer"
+            : missing.HasFlag(Rights.Consume) ? "consumer" : "reader";
+        string allowed = caller.Has(Rights.Write) ? "may read and write, but not administer the cluster"
+            : caller.Has(Rights.Consume) ? $"{ConsumerRights.DenialText}, and publish to its default dead-letter topic"
+            : caller.Has(Rights.Read) ? "may only read"
+            : "may only see status and metrics";
+        return new Denial(
+            $"{caller.Description} {allowed}",
+            caller.HasToken
+                ? $"Use a token with the role {role}: Client access token NAME -role {role}"
+                : $"Trust it as a {role} on all servers: Client access trust FILE -role {role}");
+    }
+
+    // The name has not been validated yet, and the message goes into the log.
+    private static Denial OfConsumer(Principal caller, string action, string name)
+    {
+        bool isValid = TopicRules.CheckName("consumer", name) is null;
+        string named = caller.Consumers.Count > 0 ? $", or are {Quote(caller.Consumers)}" : "";
+        return new Denial(
+            $"{caller.Description} may not {action} {(isValid ? $"the consumer {name}" : "that consumer")}: its own "
+                + $"consumers begin with {Quote(caller.Prefixes)}{named}",
+            $"Use such a name. If that consumer does belong to {caller.Name}, add it to the grant with -consumer "
+                + "(Client access trust, or Client cluster admit)");
+    }
+
+    private static string LimitOf(Principal caller) =>
+        $"{caller.Description} is limited to keys that begin with {Quote(caller.Prefixes)}"
+        + (caller.Consumed.Count > 0 ? $", and to consuming topics that begin with {Quote(caller.Consumed)}" : "");
+
+    private static string Quote(IEnumerable<string> names) => string.Join(" or ", names.Select(name => $"'{name}'"));
+}
