@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Buffers.Binary;
 
 namespace Chorus.Common.Messaging;
@@ -20,6 +21,11 @@ internal static class FrameFormat
     private const int Long = 2;
     private const int SignatureBytes = 10;
     private const int Version = 3;
+    private const int MechanismAt = 12;
+    private const int RoleAt = 32;
+
+    private static readonly SearchValues<byte> NameCharacters =
+        SearchValues.Create("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_.+"u8);
 
     /// <summary>
     /// What each side says first. 3.0 and not 3.1: subscriptions travel as messages, which every version understands.
@@ -31,8 +37,14 @@ internal static class FrameFormat
         0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,
     ];
 
-    /// <summary>Whether these can be the first bytes of a greeting that is understood here.</summary>
-    internal static bool IsGreeting(ReadOnlySpan<byte> begin) => IsGreeting(begin, "NULL"u8);
+    /// <summary>The greeting with keys (RFC 25). The peer's role in it is ignored, because libzmq never sets it.</summary>
+    internal static byte[] CurveGreeting(bool isServer)
+    {
+        byte[] greeting = [.. Greeting];
+        "CURVE"u8.CopyTo(greeting.AsSpan(MechanismAt));
+        greeting[RoleAt] = isServer ? (byte)1 : (byte)0;
+        return greeting;
+    }
 
     /// <summary>Whether these can be the first bytes of a greeting of ZMTP 3 that names a security mechanism.</summary>
     internal static bool IsGreeting(ReadOnlySpan<byte> begin, ReadOnlySpan<byte> mechanism)
@@ -43,8 +55,11 @@ internal static class FrameFormat
             return false;
         if (begin.Length > SignatureBytes && begin[SignatureBytes] < Version)
             return false;
-        return begin.Length < GreetingBytes || begin[12..32].TrimEnd((byte)0).SequenceEqual(mechanism);
+        return begin.Length < GreetingBytes || begin[MechanismAt..RoleAt].TrimEnd((byte)0).SequenceEqual(mechanism);
     }
+
+    /// <summary>The length of the header that <see cref="WriteHeader"/> writes for a body.</summary>
+    internal static int HeaderBytesFor(int length) => length <= byte.MaxValue ? 2 : HeaderBytesMax;
 
     /// <summary>Writes what stands before the body of a frame.</summary>
     /// <returns>Its length.</returns>
@@ -93,49 +108,51 @@ internal static class FrameFormat
         return true;
     }
 
-    /// <summary>Writes what follows the greeting: what kind of socket this is, and its name.</summary>
-    /// <returns>The length of the frame.</returns>
-    internal static int WriteReady(Span<byte> to, ReadOnlySpan<byte> type, ReadOnlySpan<byte> identity)
+    /// <summary>The frame of a command.</summary>
+    internal static byte[] CommandFrame(ReadOnlySpan<byte> body)
     {
-        Span<byte> body = stackalloc byte[512];
-        int length = 0;
-        Write(body, ref length, "READY"u8);
-        WriteProperty(body, ref length, "Socket-Type"u8, type);
-        if (!identity.IsEmpty)
-            WriteProperty(body, ref length, "Identity"u8, identity);
-        int header = WriteHeader(to, Command, length);
-        body[..length].CopyTo(to[header..]);
-        return header + length;
+        Span<byte> header = stackalloc byte[HeaderBytesMax];
+        return [.. header[..WriteHeader(header, Command, body.Length)], .. body];
     }
 
-    /// <summary>Takes the next property of a READY command.</summary>
+    /// <summary>The frame that follows the greeting where there are no keys.</summary>
+    internal static byte[] ReadyFrame(ReadOnlySpan<byte> metadata) => CommandFrame([.. "\u0005READY"u8, .. metadata]);
+
+    /// <summary>The properties that say what kind of socket this is, and its name if it has one.</summary>
+    internal static byte[] Metadata(ReadOnlySpan<byte> type, ReadOnlySpan<byte> identity) =>
+        [.. Property("Socket-Type"u8, type), .. identity.IsEmpty ? [] : Property("Identity"u8, identity)];
+
+    /// <summary>Whether metadata consists of well-formed properties.</summary>
+    internal static bool AreProperties(ReadOnlySpan<byte> metadata)
+    {
+        while (TryReadProperty(ref metadata, out _, out _))
+        {
+        }
+        return metadata.IsEmpty;
+    }
+
+    /// <summary>Takes the next property of metadata. A malformed one is left there.</summary>
     internal static bool TryReadProperty(
         scoped ref ReadOnlySpan<byte> properties, out ReadOnlySpan<byte> name, out ReadOnlySpan<byte> value)
     {
         value = default;
-        if (!TryReadCommand(properties, out name, out properties) || properties.Length < sizeof(int))
+        if (!TryReadCommand(properties, out name, out ReadOnlySpan<byte> rest) || rest.Length < sizeof(int))
             return false;
-        int length = BinaryPrimitives.ReadInt32BigEndian(properties);
-        properties = properties[sizeof(int)..];
-        if (length < 0 || length > properties.Length)
+        if (name.IsEmpty || name.ContainsAnyExcept(NameCharacters))
             return false;
-        value = properties[..length];
-        properties = properties[length..];
+        int length = BinaryPrimitives.ReadInt32BigEndian(rest);
+        rest = rest[sizeof(int)..];
+        if (length < 0 || length > rest.Length)
+            return false;
+        value = rest[..length];
+        properties = rest[length..];
         return true;
     }
 
-    private static void WriteProperty(Span<byte> to, ref int at, ReadOnlySpan<byte> name, ReadOnlySpan<byte> value)
+    private static byte[] Property(ReadOnlySpan<byte> name, ReadOnlySpan<byte> value)
     {
-        Write(to, ref at, name);
-        BinaryPrimitives.WriteInt32BigEndian(to[at..], value.Length);
-        value.CopyTo(to[(at + sizeof(int))..]);
-        at += sizeof(int) + value.Length;
-    }
-
-    private static void Write(Span<byte> to, ref int at, ReadOnlySpan<byte> name)
-    {
-        to[at] = (byte)name.Length;
-        name.CopyTo(to[(at + 1)..]);
-        at += 1 + name.Length;
+        Span<byte> length = stackalloc byte[sizeof(int)];
+        BinaryPrimitives.WriteInt32BigEndian(length, value.Length);
+        return [(byte)name.Length, .. name, .. length, .. value];
     }
 }

@@ -10,7 +10,6 @@ namespace Chorus.Common.Messaging;
 internal sealed class ZmtpConnection : IWatched
 {
     private const int CommandBytesMax = 8 << 10;
-    private const int GreetingPartBytesMax = 1 << 10;
     private const int PingContextBytesMax = 16;
     private const int UnreadBytesAtOnce = 4 << 10;
     private const int UnreadPartsMax = 16;
@@ -319,7 +318,7 @@ internal sealed class ZmtpConnection : IWatched
     private bool TakeGreeting()
     {
         ReadOnlySpan<byte> begin = Inlet.Unseen;
-        if (!FrameFormat.IsGreeting(begin))
+        if (!FrameFormat.IsGreeting(begin, "NULL"u8))
         {
             Refuse();
             return false;
@@ -328,10 +327,9 @@ internal sealed class ZmtpConnection : IWatched
         if (begin.Length < FrameFormat.GreetingBytes)
             return false;
         Inlet.Forget(FrameFormat.GreetingBytes);
-        Span<byte> ready = stackalloc byte[GreetingPartBytesMax];
-        int length = FrameFormat.WriteReady(ready, _socket.TypeName, _socket.IdentityToTell);
+        byte[] ready = FrameFormat.ReadyFrame(FrameFormat.Metadata(_socket.TypeName, _socket.IdentityToTell));
         _state = WireState.Introducing;
-        if (LinuxSockets.Write(_descriptor, ready[..length], default) == length)
+        if (LinuxSockets.Write(_descriptor, ready, default) == ready.Length)
             return true;
         Lose(0);
         return false;

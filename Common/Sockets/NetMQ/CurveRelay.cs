@@ -10,7 +10,7 @@ namespace Chorus.Common.Messaging;
 /// If a peer greets with a protocol older than ZMTP 3, NetMQ ignores its keys and sends its messages unencrypted. It
 /// has no option against that, and no hook between a connect and the greeting. So NetMQ connects to this relay on
 /// loopback, and the relay connects to the server. NetMQ sends nothing but its greeting until it has received one,
-/// and it receives only what <see cref="CurveHandshake"/> has checked on this very connection. The relay has no keys.
+/// and it receives only what <see cref="RelayedHandshake"/> has checked on this very connection. The relay has no keys.
 /// <para>
 /// Each direction has a thread of its own, because a client must renew its leases while the thread pool is starved.
 /// Any local process can connect to the port, and the relay cannot tell which connection is NetMQ's before it has
@@ -181,7 +181,7 @@ internal sealed class CurveRelay : IDisposable
             Copy(local, server);
             server.Dispose();
         });
-        SocketEventKind outcome = CurveHandshake.Forward(server, local);
+        SocketEventKind outcome = RelayedHandshake.Forward(server, local);
         deadline.CancelAfter(Timeout.Infinite);
         bool hasPassed = outcome == SocketEventKind.HandshakeSucceeded;
         if (hasPassed)

@@ -88,11 +88,8 @@ public sealed class ZmtpProperties : IDisposable
         });
     }
 
-    private static byte[] Handshake()
-    {
-        byte[] ready = new byte[100];
-        return [.. FrameFormat.Greeting, .. ready.AsSpan(0, FrameFormat.WriteReady(ready, "DEALER"u8, default))];
-    }
+    private static byte[] Handshake() =>
+        [.. FrameFormat.Greeting, .. FrameFormat.ReadyFrame(FrameFormat.Metadata("DEALER"u8, default))];
 
     private static byte[] Frame(int flags, byte[] body, bool isLong)
     {

@@ -6,7 +6,7 @@ namespace Chorus.Common.Messaging;
 /// Forwards the server's side of a CURVE handshake (RFC 26) to NetMQ, and checks each part before it does. The parts
 /// are the greeting and the commands WELCOME and READY. NetMQ verifies their contents, which are encrypted.
 /// </summary>
-internal static class CurveHandshake
+internal static class RelayedHandshake
 {
     // WELCOME has 168 bytes, and READY has 30 and a few properties.
     private const int CommandBytesMax = 4096;
