@@ -27,7 +27,6 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
     /// <summary>Starts a client; connects in the background.</summary>
     /// <exception cref="FormatException">A server address is invalid; the message says why.</exception>
     /// <exception cref="ArgumentException">There is no server.</exception>
-    /// <exception cref="LibzmqMissingException">libzmq was chosen, and is not installed.</exception>
     public ChorusClient(ChorusClientOptions options)
         : this(options, null)
     {
@@ -40,7 +39,6 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
     /// </param>
     /// <exception cref="FormatException">A server address is invalid; the message says why.</exception>
     /// <exception cref="ArgumentException">There is no server.</exception>
-    /// <exception cref="LibzmqMissingException">libzmq was chosen, and is not installed.</exception>
     public ChorusClient(ChorusClientOptions options, ILogger? logger)
     {
         // The binder of configuration does not know what is required.

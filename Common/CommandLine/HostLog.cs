@@ -8,8 +8,8 @@ internal static partial class HostLog
     [LoggerMessage(150, LogLevel.Critical, "unexpected failure")]
     public static partial void UnexpectedFailure(this ILogger logger, Exception error);
 
-    [LoggerMessage(151, LogLevel.Information, "Chorus {Version}, ZeroMQ driver: {Zmq}{Why}")]
-    public static partial void Starting(this ILogger logger, string version, string zmq, string why);
+    [LoggerMessage(151, LogLevel.Information, "Chorus {Version}, ZeroMQ driver: {Zmq}")]
+    public static partial void Starting(this ILogger logger, string version, string zmq);
 
     [LoggerMessage(152, LogLevel.Information, "settings: {Settings}")]
     public static partial void GivenSettings(this ILogger logger, string settings);

@@ -86,8 +86,7 @@ internal sealed class HostLogging : IDisposable
     {
         try
         {
-            Factory.CreateLogger("host").Starting(
-                ProgramVersion.Text, ZeroMq.Description, ZeroMq.Advice is { } advice ? $", because {advice}" : "");
+            Factory.CreateLogger("host").Starting(ProgramVersion.Text, ZeroMq.Description);
             return run();
         }
         catch (Exception error) when (CommandErrors.Explain(error) is { Code: CommandErrors.UnexpectedCode } known)

@@ -1,6 +1,5 @@
 using System.CommandLine;
 using Chorus.Common.Log;
-using Chorus.Common.Messaging;
 using Chorus.Common.Toml;
 
 namespace Chorus.Common.Hosting;
@@ -13,7 +12,7 @@ internal static class MisspeltVariables
 {
     private const string Prefix = "CHORUS_";
 
-    private static readonly string[] WithoutFlag = [FileLock.Variable, LibzmqResolver.PathVariable];
+    private static readonly string[] WithoutFlag = [FileLock.Variable];
 
     // Each belongs to one program of Chorus, and is close to a variable of another. A test keeps the list complete.
     private static readonly string[] OfOtherPrograms =

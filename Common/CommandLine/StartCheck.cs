@@ -27,7 +27,7 @@ internal static class StartCheck
     {
         foreach (Keyring? keys in keyrings)
         {
-            using var context = ZmqContext.OfReplica(keys);
+            using var context = new ZmqContext(keys);
             if (keys is null)
                 continue;
             _ = keys.ReadServerSecret();

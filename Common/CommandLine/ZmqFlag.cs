@@ -10,15 +10,23 @@ internal static class ZmqFlag
     public static FlagOption<ZmqLibrary?> AddTo(RootCommand root)
     {
         FlagOption<ZmqLibrary?> flag = Flag.Value<ZmqLibrary?>(
-            "zmq", "direct|native|managed",
-            "ZeroMQ driver: built in, libzmq or NetMQ (default: direct on Linux)",
+            "zmq", "direct|managed",
+            "ZeroMQ driver: built in or NetMQ (default: direct on Linux)",
             Parse, null, null);
         flag.Recursive = true;
         root.Options.Add(flag);
         return flag;
     }
 
-    private static ZmqLibrary? Parse(string text) => ZeroMq.TryParse(text, out ZmqLibrary library)
-        ? library
-        : throw ChorusException.Usage($"-zmq: '{text}' must be direct, native or managed");
+    private static ZmqLibrary? Parse(string text)
+    {
+        try
+        {
+            return ZeroMq.Parse(text, "-zmq");
+        }
+        catch (FormatException error)
+        {
+            throw ChorusException.Usage(error.Message);
+        }
+    }
 }

@@ -73,12 +73,12 @@ internal sealed class DealerLink : IDisposable
         try
         {
             Socket = new DealerSocket(_context);
-            Socket.Options.IsForPeers = _options.Door == ZapDomain.Peers;
+            Socket.Options.Door = _options.Door;
             Socket.Options.Immediate = true;
             Socket.Options.SendHighWatermark = _options.SendQueueFrames;
             Socket.Options.ReceiveHighWatermark = _receiveQueueFrames;
             Socket.Options.MaxMessageSizeBytes = _options.FrameSizeBytesMax;
-            Socket.Options.DetectDeadServer(queueMayFill: _receiveQueueFrames > SendOnly);
+            Socket.Options.DetectDeadServer();
             // The gauge must hear of a refused connection, or it takes a dead server for a distant one.
             _monitor = new SocketMonitor(Socket, _endpoint.IsName || _receiveQueueFrames > SendOnly);
             Socket.Connect(_endpoint);

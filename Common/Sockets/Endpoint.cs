@@ -81,12 +81,12 @@ internal readonly record struct Endpoint(string Host, int Port)
     /// <summary>Whether the host is to be looked up: a name, not a number.</summary>
     internal bool IsName => Host != "*" && !IPAddress.TryParse(Host, out _);
 
-    /// <summary>The form in which libzmq connects, and listens where the port is given. Not for names.</summary>
+    /// <summary>The form in which a driver connects, and listens where the port is given. Not for names.</summary>
     internal string Address => $"tcp://{this with { Host = Host == "*" ? Any : IPAddress.Parse(Host).ToString() }}";
 
     /// <summary>
-    /// The forms in which libzmq listens: one, or one for each address of a name. A name that is none to the resolver
-    /// may be that of a network interface, which libzmq knows.
+    /// The forms in which a driver listens: one, or one for each address of a name. A name that is none to the resolver
+    /// may be that of a network interface, which the drivers know.
     /// </summary>
     /// <param name="names">Looks the name up, on the calling thread.</param>
     internal IReadOnlyList<string> BindAddresses(NameResolver names)

@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 
 namespace Chorus.Common.Messaging;
 
-/// <summary>Error numbers of libzmq: the system's, and those that it adds.</summary>
+/// <summary>Error numbers of ZeroMQ: the system's, and those that it adds.</summary>
 internal static class Errno
 {
     private const int Own = 156384712;

@@ -21,7 +21,7 @@ internal interface IConnectionGauge
     void End(int descriptor);
 }
 
-/// <summary>Asks the system, for a socket of a library: libzmq itself counts messages, and only whole ones.</summary>
+/// <summary>Asks the system, for a socket of NetMQ, which itself counts messages, and only whole ones.</summary>
 /// <param name="port">Where the connections came in.</param>
 internal sealed class SystemGauge(int port) : IConnectionGauge
 {

@@ -34,4 +34,7 @@ internal static partial class MessagingLog
 
     [LoggerMessage(3007, LogLevel.Warning, "{Sentence}")]
     internal static partial void KeyTrouble(ILogger logger, string sentence);
+
+    [LoggerMessage(3008, LogLevel.Error, "Closed a connection at {Address}, whose encryption failed unexpectedly")]
+    internal static partial void EncryptionFailed(ILogger logger, string address, Exception error);
 }

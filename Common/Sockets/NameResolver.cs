@@ -5,7 +5,7 @@ namespace Chorus.Common.Messaging;
 
 /// <summary>
 /// Looks host names up, for all sockets, each name on a thread of its own: a name service that does not answer holds up
-/// neither a socket, nor libzmq's I/O thread, nor who uses another name. Thread-safe.
+/// neither a socket, nor NetMQ's I/O thread, nor who uses another name. Thread-safe.
 /// </summary>
 /// <param name="lookUp">Asks the system; may take long, and throws a <see cref="SocketException"/> when it
 /// fails.</param>

@@ -3,7 +3,7 @@ using System.Net;
 namespace Chorus.Common.Messaging;
 
 /// <summary>
-/// Connects a socket with an endpoint that is given by name. libzmq gets numbers only, since it would look names up on
+/// Connects a socket with an endpoint that is given by name. NetMQ gets numbers only, since it would look names up on
 /// the thread that moves everybody's bytes. All addresses of the name are tried in turn, and where it leads elsewhere
 /// the connection follows. Owned by the socket's thread.
 /// </summary>

@@ -8,10 +8,10 @@ namespace Chorus.Common.Messaging;
 /// thread that owns the sockets; waiting allocates nothing.
 /// </summary>
 /// <remarks>
-/// What a round costs depends on the sockets where something happened, not on how many there are: libzmq has a
+/// What a round costs depends on the sockets where something happened, not on how many there are: NetMQ has a
 /// descriptor for each socket that becomes readable when there is something to look at, and a socket that was found
-/// empty is not looked at again before (<see cref="ZmqSocket.IsQuiet"/>). zmq_poll looks at every one, twice, with two
-/// system calls each. Sockets without a library move their bytes in here: then epoll waits for everything.
+/// empty is not looked at again before (<see cref="ZmqSocket.IsQuiet"/>). Sockets without a library move their bytes
+/// in here: then epoll waits for everything.
 /// </remarks>
 internal sealed unsafe partial class Poller : IWatched
 {

@@ -11,6 +11,7 @@ internal sealed class SocketCounters
     private long _cut;
     private long _replaced;
     private long _garbage;
+    private long _forged;
 
     /// <summary>The counters under the names that status uses.</summary>
     public IEnumerable<KeyValuePair<string, long>> All()
@@ -20,6 +21,7 @@ internal sealed class SocketCounters
         yield return new("chorus_connections_not_taken_total", Volatile.Read(ref _notTaken));
         yield return new("chorus_connections_cut_total", Volatile.Read(ref _cut));
         yield return new("chorus_connections_replaced_total", Volatile.Read(ref _replaced));
+        yield return new("chorus_connections_forged_total", Volatile.Read(ref _forged));
         yield return new("chorus_socket_messages_malformed_total", Volatile.Read(ref _garbage));
     }
 
@@ -37,10 +39,13 @@ internal sealed class SocketCounters
             case SocketEventKind.AcceptFailed:
                 Interlocked.Increment(ref _notTaken);
                 break;
+            case SocketEventKind.Forged:
+                Interlocked.Increment(ref _forged);
+                break;
         }
     }
 
-    /// <summary>Counts a connection that was ended because too many bytes waited on it.</summary>
+    /// <summary>Counts a connection that was ended: too many bytes waited on it, or its key was revoked.</summary>
     internal void CountCut() => Interlocked.Increment(ref _cut);
 
     /// <summary>Counts a message of an unknown shape.</summary>

@@ -7,21 +7,22 @@ namespace Chorus.Common.Messaging;
 /// <param name="Value">A descriptor or error number, by kind.</param>
 internal readonly record struct SocketEvent(SocketEventKind Kind, int Value)
 {
-    /// <summary>Whether a connection cannot come to stand without somebody doing something.</summary>
+    /// <summary>Whether a connection cannot come to stand, or stay, without somebody doing something.</summary>
     public bool IsTrouble => Kind
         is SocketEventKind.HandshakeFailed or SocketEventKind.HandshakeFailedProtocol
         or SocketEventKind.HandshakeFailedAuthentication or SocketEventKind.AcceptFailed
-        or SocketEventKind.BindFailed;
+        or SocketEventKind.BindFailed or SocketEventKind.Forged;
 
     /// <summary>
     /// Whether it shows that the other side is a socket to which this one cannot speak, such as a feed, or no ZeroMQ at
-    /// all. libzmq does not try again then; it only says that a connection broke which never stood.
+    /// all. A driver may only say that a connection broke which never stood.
     /// </summary>
     /// <param name="before">What happened on the connection before.</param>
     public bool IsMismatch(SocketEventKind before) => Kind == SocketEventKind.HandshakeFailedProtocol
         || (Kind == SocketEventKind.Disconnected
             && before is not (SocketEventKind.HandshakeSucceeded or SocketEventKind.HandshakeFailed
-                or SocketEventKind.HandshakeFailedProtocol or SocketEventKind.HandshakeFailedAuthentication));
+                or SocketEventKind.HandshakeFailedProtocol or SocketEventKind.HandshakeFailedAuthentication
+                or SocketEventKind.Forged));
 
     /// <summary>The event as a sentence for people.</summary>
     /// <param name="endpoint">The other side's address, or for a listening socket its own.</param>
@@ -47,13 +48,16 @@ internal readonly record struct SocketEvent(SocketEventKind Kind, int Value)
                 + "CURVE keys, or the client has the wrong public key for the server",
         SocketEventKind.HandshakeFailedAuthentication =>
             $"{endpoint} refused our CURVE key: check the keyrings on both sides (status {Value})",
+        SocketEventKind.Forged =>
+            $"closed an encrypted connection at {endpoint}, because a frame was changed, repeated or removed on its "
+                + "way: check the network, and any proxy between the two sides",
         _ => string.Create(CultureInfo.InvariantCulture, $"event {(int)Kind} on {endpoint}"),
     };
 
     private string ErrorText => Errno.TextOf(Value);
 }
 
-/// <summary>What happened on a connection; libzmq's numbers.</summary>
+/// <summary>What happened on a connection, with ZeroMQ's numbers.</summary>
 [Flags]
 internal enum SocketEventKind
 {
@@ -104,4 +108,7 @@ internal enum SocketEventKind
 
     /// <summary>The other side refused the key.</summary>
     HandshakeFailedAuthentication = 0x4000,
+
+    /// <summary>After the handshake of CURVE, a frame failed to open. The connection ends next.</summary>
+    Forged = 0x8000,
 }

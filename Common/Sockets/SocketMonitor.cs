@@ -12,7 +12,7 @@ internal sealed class SocketMonitor : IDisposable
     private const SocketEventKind Watched =
         SocketEventKind.HandshakeSucceeded | SocketEventKind.Disconnected | SocketEventKind.HandshakeFailed |
         SocketEventKind.HandshakeFailedProtocol | SocketEventKind.HandshakeFailedAuthentication |
-        SocketEventKind.AcceptFailed | SocketEventKind.BindFailed | SocketEventKind.Accepted;
+        SocketEventKind.AcceptFailed | SocketEventKind.BindFailed | SocketEventKind.Accepted | SocketEventKind.Forged;
 
     // Where a name has several addresses, the next one is tried as soon as one refuses.
     private const SocketEventKind WatchedWithRefusals = Watched | SocketEventKind.ConnectRetried;
@@ -42,7 +42,7 @@ internal sealed class SocketMonitor : IDisposable
         _watched = watched;
         string address = $"inproc://chorus-monitor-{Interlocked.Increment(ref _made)}";
         watched.Driver.Watch(address, (watchesRefusals ? WatchedWithRefusals : Watched) | SocketEventKind.Connected);
-        // Without a limit: libzmq's I/O thread would stop at it until somebody looks.
+        // Without a limit: NetMQ's I/O thread would stop at it until somebody looks.
         _events = new PairSocket(watched.Context);
         _events.Options.ReceiveHighWatermark = 0;
         _events.Connect(address);
@@ -75,7 +75,7 @@ internal sealed class SocketMonitor : IDisposable
             _collected.Enqueue(happened);
     }
 
-    /// <summary>The socket left a connection that stood, of which libzmq says nothing.</summary>
+    /// <summary>The socket left a connection that stood, of which the driver says nothing.</summary>
     internal void NoteLeft()
     {
         Descriptor = -1;

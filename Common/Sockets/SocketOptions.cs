@@ -6,9 +6,6 @@ namespace Chorus.Common.Messaging;
 /// </summary>
 internal sealed class SocketOptions
 {
-    private const long SharedThreadMask = 0b01;
-    private const long PeerThreadMask = 0b10;
-
     private readonly ZmqSocket _socket;
 
     internal SocketOptions(ZmqSocket socket) => _socket = socket;
@@ -19,12 +16,12 @@ internal sealed class SocketOptions
     public int LingerMs { set => Set(SocketOption.Linger, value); }
 
     /// <summary>
-    /// Frames kept for sending per connection; more are refused, never buffered. libzmq's default 1000.
+    /// Frames kept for sending per connection; more are refused, never buffered. The default is 1000.
     /// </summary>
     public int SendHighWatermark { set => Set(SocketOption.SendHighWatermark, value); }
 
     /// <summary>
-    /// Frames kept after receipt per connection; then the sender is held up by TCP. libzmq's default 1000.
+    /// Frames kept after receipt per connection; then the sender is held up by TCP. The default is 1000.
     /// </summary>
     public int ReceiveHighWatermark { set => Set(SocketOption.ReceiveHighWatermark, value); }
 
@@ -88,25 +85,14 @@ internal sealed class SocketOptions
     }
 
     /// <summary>Ends a connection to a Chorus server within about five seconds after that has vanished.</summary>
-    /// <param name="queueMayFill">
-    /// Whether the receive queue can fill up. libzmq may then abort if it sends pings (docs/design/sockets.md).
-    /// </param>
-    internal void DetectDeadServer(bool queueMayFill)
+    internal void DetectDeadServer()
     {
-        // The pings of libzmq and NetMQ time out while a long message is under way, in either direction.
-        bool isLibraryOnLinux = _socket.Direct is null && OperatingSystem.IsLinux();
-        if (isLibraryOnLinux || (queueMayFill && _socket.Context.IsNative))
+        // The pings of NetMQ time out while a long message is under way, in either direction.
+        if (_socket.Direct is null && OperatingSystem.IsLinux())
             Liveness = TcpLiveness.Quick;
         else
             (HeartbeatIntervalMs, HeartbeatTimeoutMs) = (1_000, 3_000);
     }
-
-    /// <summary>
-    /// Refuses peers that speak ZMTP 1 or 2, as arbitrary bytes seem to. libzmq 4.3 ends the process when
-    /// such a peer arrives at a ROUTER while that is being closed. (It refuses them on sockets with a ZAP
-    /// domain; without a ZAP handler the domain has no other effect.)
-    /// </summary>
-    public bool RefuseOldVersions { set => Set(SocketOption.ZapDomain, value ? "chorus"u8 : default); }
 
     /// <summary>Connections that the system may keep waiting for acceptance.</summary>
     public int Backlog { set => Set(SocketOption.Backlog, value); }
@@ -138,21 +124,11 @@ internal sealed class SocketOptions
     /// <summary>The name under which a ROUTER knows this socket; chosen by it when not set.</summary>
     public ReadOnlySpan<byte> Identity { set => Set(SocketOption.Identity, value); }
 
-    /// <summary>What a socket that listens is for; who has a key that opens it may connect.</summary>
-    internal ZapDomain Door { get; set; }
-
     /// <summary>
-    /// Whether the socket carries the messages between replicas. See <see cref="ZmqContext.OfReplica"/>.
+    /// What the socket's port is for. One that listens admits the keys that open this door. Encrypting for the other
+    /// replicas goes before all other work.
     /// </summary>
-    internal bool IsForPeers
-    {
-        set
-        {
-            // Each socket has exactly one thread, so that the events of a listener stay in order.
-            if (_socket.Context.HasPeerThread)
-                Set(SocketOption.Affinity, value ? PeerThreadMask : SharedThreadMask);
-        }
-    }
+    internal PortKind Door { set => _socket.Direct?.Door = value; }
 
     internal bool IPv6 { set => Set(SocketOption.IPv6, value ? 1 : 0); }
 
@@ -172,43 +148,39 @@ internal sealed class SocketOptions
     }
 }
 
-/// <summary>The options that Chorus sets, with libzmq's numbers.</summary>
+/// <summary>The options that Chorus sets.</summary>
 internal enum SocketOption
 {
-    Affinity = 4,
-    Identity = 5,
-    Subscribe = 6,
-    Unsubscribe = 7,
-    Linger = 17,
-    ReconnectInterval = 18,
-    Backlog = 19,
-    ReconnectIntervalMax = 21,
-    MaxMessageSize = 22,
-    SendHighWatermark = 23,
-    ReceiveHighWatermark = 24,
-    ReceiveTimeout = 27,
-    SendTimeout = 28,
-    RouterMandatory = 33,
-    TcpKeepAlive = 34,
-    TcpKeepAliveCount = 35,
-    TcpKeepAliveIdle = 36,
-    TcpKeepAliveInterval = 37,
-    Immediate = 39,
-    XPublisherVerbose = 40,
-    IPv6 = 42,
-    CurveServer = 47,
-    CurvePublicKey = 48,
-    CurveSecretKey = 49,
-    CurveServerKey = 50,
-    RequestCorrelate = 52,
-    RequestRelaxed = 53,
-    ZapDomain = 55,
-    RouterHandover = 56,
-    HandshakeTimeout = 66,
-    XPublisherNoDrop = 69,
-    HeartbeatInterval = 75,
-    HeartbeatTimeout = 77,
-    ConnectTimeout = 79,
-    TcpUserTimeout = 80,
-    ZapEnforceDomain = 93,
+    Identity,
+    Subscribe,
+    Unsubscribe,
+    Linger,
+    ReconnectInterval,
+    Backlog,
+    ReconnectIntervalMax,
+    MaxMessageSize,
+    SendHighWatermark,
+    ReceiveHighWatermark,
+    ReceiveTimeout,
+    SendTimeout,
+    RouterMandatory,
+    TcpKeepAlive,
+    TcpKeepAliveCount,
+    TcpKeepAliveIdle,
+    TcpKeepAliveInterval,
+    Immediate,
+    XPublisherVerbose,
+    IPv6,
+    CurvePublicKey,
+    CurveSecretKey,
+    CurveServerKey,
+    RequestCorrelate,
+    RequestRelaxed,
+    RouterHandover,
+    HandshakeTimeout,
+    XPublisherNoDrop,
+    HeartbeatInterval,
+    HeartbeatTimeout,
+    ConnectTimeout,
+    TcpUserTimeout,
 }

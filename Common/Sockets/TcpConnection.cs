@@ -5,8 +5,7 @@ using System.Runtime.InteropServices;
 namespace Chorus.Common.Messaging;
 
 /// <summary>
-/// What the system knows of a TCP connection that belongs to a socket of libzmq, by its descriptor: libzmq itself
-/// counts messages, and only whole ones. Linux only; elsewhere nothing is known of any.
+/// What the system knows of a TCP connection, by its descriptor. Linux only; elsewhere nothing is known of any.
 /// </summary>
 internal static unsafe partial class TcpConnection
 {
@@ -103,7 +102,7 @@ internal static unsafe partial class TcpConnection
         };
     }
 
-    /// <summary>Bytes that have come in and that libzmq has not read yet.</summary>
+    /// <summary>Bytes that have come in and that the driver has not read yet.</summary>
     internal static long Unread(int descriptor)
     {
         int bytes = 0;
@@ -117,7 +116,7 @@ internal static unsafe partial class TcpConnection
         return Control(descriptor, UnacknowledgedRequest, &bytes) == 0 ? bytes : 0;
     }
 
-    /// <summary>Ends the connection at once, with what waits on it; libzmq finds it broken.</summary>
+    /// <summary>Ends the connection at once, with what waits on it; its driver finds it broken.</summary>
     internal static void End(int descriptor)
     {
         long atOnce = 1;

@@ -11,7 +11,7 @@ internal sealed class ZmqException : Exception
     internal ZmqException(string message, int errno)
         : base(message) => ErrorNumber = errno;
 
-    /// <summary>The error number: the system's, or one of libzmq's own.</summary>
+    /// <summary>The error number: the system's, or one of ZeroMQ's own.</summary>
     public int ErrorNumber { get; }
 
     /// <summary>From the error number that the last call left.</summary>

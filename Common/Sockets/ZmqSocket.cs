@@ -29,7 +29,6 @@ internal abstract class ZmqSocket : IDisposable
             ReconnectIntervalMaxMs = 250,
             ConnectTimeoutMs = ConnectTimeoutMs,
             HandshakeTimeoutMs = HandshakeTimeoutMs,
-            IsForPeers = false,
         };
     }
 
@@ -149,10 +148,7 @@ internal abstract class ZmqSocket : IDisposable
     {
         Touch();
         if (_context.Keys is { } keys)
-        {
             _context.Guard(keys);
-            keys.SecureServer(Options, Options.Door);
-        }
         int errno = 0;
         foreach (string address in endpoint.BindAddresses(Context.Names))
         {
@@ -209,7 +205,7 @@ internal abstract class ZmqSocket : IDisposable
             return;
         }
         Options.IPv6 = endpoint.Host.Contains(':');
-        if (_context.Keys is { } keys)
+        if (Direct is null && _context.Keys is { } keys)
             (_secured ??= new SecuredConnections(this, keys)).Connect(endpoint.Address);
         else
             Connect(endpoint.Address);
@@ -303,7 +299,6 @@ internal abstract class ZmqSocket : IDisposable
         _byName.Clear();
         IsDisposed = true;
         _driver.Dispose();
-        _context.SocketClosed();
         GC.SuppressFinalize(this);
     }
 
@@ -387,7 +382,7 @@ internal sealed class SubscriberSocket(ZmqContext context) : ZmqSocket(context, 
 /// <param name="context">Outlives the socket.</param>
 internal sealed class XPublisherSocket(ZmqContext context) : ZmqSocket(context, SocketType.XPublisher);
 
-/// <summary>libzmq's numbers of the socket types.</summary>
+/// <summary>The types of ZeroMQ's sockets.</summary>
 internal enum SocketType
 {
     Pair = 0,

@@ -39,5 +39,5 @@ internal sealed record ZmqTransportOptions
     public int PeersMax { get; init; } = 64;
 
     /// <summary>What the listening socket is for. Default: clients.</summary>
-    internal ZapDomain Door { get; init; }
+    internal PortKind Door { get; init; }
 }

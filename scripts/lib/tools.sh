@@ -20,7 +20,10 @@ typescript_version=7.1.2
 # has TOOL
 has() {
   case $1 in
-    libzmq) "$root/scripts/setup" --check ;;
+    # Only this driver has encrypted servers.
+    direct-driver) [ "$(uname)" = Linux ] && [ "${CHORUS_ZMQ:-}" != managed ] ;;
+    # A peer in tests.
+    libzmq) has direct-driver && PATH=$PATH:/sbin ldconfig -p | grep 'libzmq\.so\.5 ' ;;
     pyzmq) python3 -c 'import zmq' || /usr/bin/python3 -c 'import zmq' ;;
     memcached-clients) command -v memccapable && /usr/bin/python3 -c 'import pymemcache' ;;
     kafka-python) /usr/bin/python3 -c 'import kafka' ;;
@@ -30,12 +33,12 @@ has() {
     tsc) [ "$("$typescript/node_modules/.bin/tsc" --version)" = "Version $typescript_version" ] ;;
     node) node -e 'process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)' ;;
     aiohttp) "$aiohttp/bin/python3" -c 'import aiohttp' ;;
-    keyring-clients) has libzmq && has openssl && has node && has aiohttp ;;
+    keyring-clients) has direct-driver && has openssl && has node && has aiohttp ;;
     postgresql) compgen -G '/usr/lib/postgresql/*/bin/initdb' ;;
     frameworks) has postgresql && has node && "$frameworks/bin/python" -c 'import pytest, sqlalchemy' && [ -x "$jest/node_modules/.bin/jest" ] ;;
     wheel) /usr/bin/python3 -c 'import setuptools.config.pyprojecttoml, wheel, pip' ;;
     nginx) command -v nginx || [ -x /usr/sbin/nginx ] ;;
-    browser) has chromium && has nginx && has seaweedfs && has kcat && has openssl && has libzmq && /usr/bin/python3 -c 'import jwt, cryptography' ;;
+    browser) has chromium && has nginx && has seaweedfs && has kcat && has openssl && has direct-driver && /usr/bin/python3 -c 'import jwt, cryptography' ;;
     seaweedfs) [ -x "$seaweedfs/bin/weed" ] ;;
     minio) has namespaces && [ -x "$minio/bin/minio" ] ;;
     namespaces) [ "$(id -u)" = 0 ] && command -v tc && unshare -n true ;;
@@ -63,7 +66,8 @@ apt_install() {
 
 install_tool() {
   case $1 in
-    libzmq) "$root/scripts/setup" ;;
+    direct-driver) echo "encrypted servers need Linux, and do not run with CHORUS_ZMQ=managed" ;;
+    libzmq) apt_install libzmq5 ;;
     pyzmq) apt_install python3-zmq ;;
     memcached-clients) apt_install libmemcached-tools python3-pymemcache ;;
     kafka-python) apt_install python3-kafka ;;
@@ -95,12 +99,12 @@ install_tool() {
         kubernetes-server kubernetes-client etcd docker-compose ;;
     image-tools) apt_install buildah debootstrap jq && { has kubernetes || install_tool kubernetes; } ;;
     browser) bring seaweedfs && apt_install chromium nginx-light kcat openssl python3-jwt python3-cryptography ;;
-    emulator) apt_install qemu-system-x86 debootstrap e2fsprogs openssh-client gcc libc6-dev && apt-get update ;;
+    emulator) apt_install qemu-system-x86 debootstrap e2fsprogs openssh-client gcc libc6-dev libsodium-dev && apt-get update ;;
     docker-engine) bring image-tools && apt_install docker.io tini ;;
     containers)
-      bring minio linker libzmq node aiohttp &&
+      bring minio linker node aiohttp &&
         apt_install systemd-container debootstrap openssh-client faketime openssl kcat jq curl prometheus ;;
-    linker) apt_install gcc libc6-dev ;;
+    linker) apt_install gcc libc6-dev libsodium-dev ;;
     go) apt_install golang-go ;;
     wine) apt_install wine wine64 ;;
     *) apt_install "$1" ;;

@@ -225,8 +225,7 @@ internal static class SetupAdvice
         if (node.Zmq.Contains("NetMQ", StringComparison.Ordinal))
             yield return At(
                 FindingCatalogue.NetMqDriver, "it uses NetMQ, which is slower and less resistant to bad input",
-                "Install libzmq on its machine (package libzmq5 or zeromq; not on Windows), and start it again, "
-                    + "without -zmq managed or CHORUS_ZMQ=managed");
+                "Run it on Linux, without -zmq managed or CHORUS_ZMQ=managed");
         if (TopicStatus.Of(node) is { } topics && topics.LimitBytes > topics.RoomBytes)
             yield return At(
                 FindingCatalogue.TopicsExceedDisk,

@@ -33,7 +33,7 @@ internal sealed class ClientLoop
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly ZmqMessage _message = new();
 
-    // A message that alternated between the link and libzmq would allocate at each change.
+    // A message that alternated between the link and NetMQ would allocate at each change.
     private readonly ZmqMessage _localMessage = new();
     private readonly ZmqContext _context;
     private readonly Connections _connections;
@@ -340,6 +340,10 @@ internal sealed class ClientLoop
             else if (_context.Keys?.Objection(happened.Kind, connection.Endpoint) is { } objection)
             {
                 connection.Objection = objection;
+            }
+            else if (happened.Kind == SocketEventKind.Forged)
+            {
+                MessagingLog.ConnectionTrouble(_logger, happened.Sentence(connection.Endpoint));
             }
             else if (happened.IsMismatch(connection.LastEvent))
             {

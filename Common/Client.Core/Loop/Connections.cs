@@ -214,12 +214,9 @@ internal sealed class Connection : IDisposable
         {
             Socket.Options.Immediate = true;
             Socket.Options.SendHighWatermark = SendQueueFrames;
-            // libzmq must not ping with a full queue (docs/design/sockets.md). A client's queue needs no limit, because
-            // it holds only responses to its own requests; a relay asks for a short one.
-            bool isShort = receiveQueueFrames < SendQueueFrames;
-            Socket.Options.ReceiveHighWatermark = context.IsNative && !isShort ? 0 : receiveQueueFrames;
+            Socket.Options.ReceiveHighWatermark = receiveQueueFrames;
             Socket.Options.MaxMessageSizeBytes = AnswerSizeBytesMax;
-            Socket.Options.DetectDeadServer(queueMayFill: isShort);
+            Socket.Options.DetectDeadServer();
             // Neither ClusterChoice nor Deadlines waits for a server that refuses the connection.
             Monitor = new SocketMonitor(Socket, watchesRefusals: true);
             if (connects)

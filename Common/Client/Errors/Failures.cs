@@ -27,7 +27,6 @@ internal static class Failures
             "data_directory", directory.Message, directory.Cure, directory),
         SlotFileException slots => ChorusException.Failed("state_file", slots.Message, slots.Cure, slots),
         KeyringException keys => ChorusException.Failed("keys", keys.Message, keys.Cure, keys),
-        LibzmqMissingException missing => ChorusException.Failed("libzmq_missing", missing.Message, "", missing),
         ZmqException zmq => ChorusException.Failed("messaging", zmq.Message, "", zmq),
         ReplicaStoppedException { InnerException: LogCorruptionException log } => new ChorusException(
             ExitCodes.Corruption, "corruption", log.Message, "", log),

@@ -578,7 +578,7 @@ internal static class FindingCatalogue
 
     public static readonly FindingKind NetMqDriver = Add(new(
         "netmq_driver", Severity.Notice, FindingSource.Doctor, "A replica uses NetMQ.",
-        "This ZeroMQ driver is slower than the others, and less resistant to bad input."));
+        "This ZeroMQ driver is slower than the built-in one, and less resistant to bad input."));
 
     public static readonly FindingKind NoEncryption = Add(new(
         "no_encryption", Severity.Notice, FindingSource.Doctor, "Anyone can read and write.",

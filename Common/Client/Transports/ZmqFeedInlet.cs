@@ -163,7 +163,7 @@ internal sealed class ZmqFeedInlet(ZmqContext context, ILogger? logger = null) :
         {
             socket.Options.ReceiveHighWatermark = ReceiveQueueFrames;
             socket.Options.MaxMessageSizeBytes = FrameSizeBytesMax;
-            socket.Options.DetectDeadServer(queueMayFill: true);
+            socket.Options.DetectDeadServer();
             socket.Options.ReconnectIntervalMaxMs = ReconnectIntervalMaxMs;
             monitor = new SocketMonitor(socket, endpoint.IsName);
             socket.Connect(endpoint);

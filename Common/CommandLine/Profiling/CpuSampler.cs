@@ -104,7 +104,7 @@ internal sealed class CpuSampler : IDisposable
         _threads.Remove(thread.Id);
         if (thread.Timer is { } timer)
             LibCProfiling.DeleteTimer(timer);
-        // The threads of libzmq block all signals. Their time still belongs in the profile, though without a stack.
+        // A thread may block all signals. Its time still belongs in the profile, though without a stack.
         long missedPeriods = thread.UsedPeriods - thread.CountedPeriods;
         if (missedPeriods > LatePeriodsMax)
             Count(thread, [], missedPeriods);

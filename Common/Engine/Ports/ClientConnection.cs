@@ -41,23 +41,14 @@ internal sealed class ConnectionTraffic
     /// <summary>The peer's <c>host:port</c>; null if it is not known.</summary>
     public string? Address { get; init; }
 
-    /// <summary>The owner of its CURVE key, from its first message on.</summary>
-    public object? Key { get; set; }
-
     /// <summary>Whether the connection has ended.</summary>
     public bool IsEnded { get; set; }
-
-    /// <summary>The number in the routing id that the socket has made for it; null if there is none.</summary>
-    public int? RoutingNumber { get; set; }
 
     /// <summary>Whole messages taken from it.</summary>
     public long MessagesTaken { get; set; }
 
     /// <summary>Rises while a long message arrives, before it can be taken.</summary>
     public long PartsReceived { get; set; }
-
-    /// <summary>What waits to be taken from it; only over libzmq.</summary>
-    public ConnectionBacklog Backlog { get; } = new();
 
     /// <summary>Bytes handed over to be sent on it.</summary>
     public long BytesSent { get; set; }
@@ -67,32 +58,4 @@ internal sealed class ConnectionTraffic
     /// nobody.
     /// </summary>
     public bool IsReplaced { get; set; }
-}
-
-/// <summary>The estimate of how much a connection has received that was not taken yet.</summary>
-internal sealed class ConnectionBacklog
-{
-    /// <summary>The backlog at the last measurement, in bytes on the wire.</summary>
-    public long Bytes { get; set; }
-
-    /// <summary>Its messages, if they are as long as those that were taken before.</summary>
-    public long Messages { get; set; }
-
-    /// <summary>The memory that it took.</summary>
-    public long MemoryBytes { get; set; }
-
-    /// <summary>When that was, as <see cref="Environment.TickCount64"/>.</summary>
-    public long MeasuredAtMs { get; set; } = Environment.TickCount64;
-
-    /// <summary>All bytes that the socket had read from the connection by then.</summary>
-    public long BytesRead { get; set; }
-
-    /// <summary>How often the socket had been found empty by then.</summary>
-    public long TimesEmpty { get; set; }
-
-    /// <summary>Messages taken since then.</summary>
-    public int MessagesTaken { get; set; }
-
-    /// <summary>Their bytes on the wire.</summary>
-    public long BytesTaken { get; set; }
 }

@@ -7,7 +7,7 @@ internal static partial class LogMessages
 {
     [LoggerMessage(115, LogLevel.Warning,
         "NetMQ exits the process when a peer violates the ZeroMQ protocol, and {Address} can be reached from other "
-            + "machines: install libzmq here (package libzmq5 or zeromq; not on Windows)")]
+            + "machines: run this server on Linux, without -zmq managed or CHORUS_ZMQ=managed")]
     public static partial void ExposedNetMQ(this ILogger logger, string address);
 
     [LoggerMessage(100, LogLevel.Information, "waiting to join through {Target}: {Why}")]

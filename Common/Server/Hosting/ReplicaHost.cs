@@ -162,7 +162,7 @@ internal sealed class ReplicaHost(
 
     private int? RunLife(NodeDirectory? directory, IStorage storage, CancellationToken stop)
     {
-        using var context = ZmqContext.OfReplica(options.Keys ?? Keyring.OfProcess(options.Id));
+        using var context = new ZmqContext(options.Keys ?? Keyring.OfProcess(options.Id));
         context.Logger = _logger;
         using var sockets = new ReplicaSockets(context, options, _logger);
         using var wakeup = new Wakeup();

@@ -43,7 +43,7 @@ internal sealed class ReplicaSockets : IDisposable
             });
             if (options.JoinListenEndpoint is { } join)
             {
-                var forJoins = new ZmqTransportOptions { Door = ZapDomain.Joins };
+                var forJoins = new ZmqTransportOptions { Door = PortKind.Joins };
                 Joins = Open(new ZmqClientTransport(context, At(join), "-hjoin", forJoins, logger)
                 {
                     Signpost = SignpostAt(PortUse.Joins),

@@ -256,6 +256,9 @@ internal static class MetricCatalogue
         new(
             "chorus_connections_replaced_total", MetricKind.Counter, "",
             "Connections replaced by one with the same routing id."),
+        new(
+            "chorus_connections_forged_total", MetricKind.Counter, "",
+            "Encrypted connections closed because a frame was changed, repeated or removed on its way."),
         new("chorus_socket_messages_malformed_total", MetricKind.Counter, "", "Messages with unexpected framing."),
         new(
             "chorus_record_commands_total", MetricKind.Counter, "observer",

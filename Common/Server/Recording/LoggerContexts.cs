@@ -4,7 +4,7 @@ using Microsoft.Extensions.Logging;
 namespace Chorus.Common.Hosting;
 
 /// <summary>
-/// The ZeroMQ contexts of a Logger, one for each keyring. libzmq asks one handler about the callers of all sockets of a
+/// The ZeroMQ contexts of a Logger, one for each keyring. One gate decides on the callers of all sockets of a
 /// context, so clusters that shared a context would admit each other's callers. Dispose it after all sockets.
 /// </summary>
 internal sealed class LoggerContexts(LoggerHostOptions options, ILoggerFactory loggers) : IDisposable

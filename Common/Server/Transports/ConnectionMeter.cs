@@ -4,15 +4,14 @@ using Chorus.Common.Storage;
 namespace Chorus.Common.Messaging;
 
 /// <summary>
-/// Counts the bytes that wait on the connections of one listening socket, and ends those on which too many do: libzmq
+/// Counts the bytes that wait on the connections of one listening socket, and ends those on which too many do: a socket
 /// keeps the frames of a message, however many, until the last one is there, and answers by their number, however
 /// large. Owned by the socket's thread.
 /// </summary>
 /// <param name="gauge">Knows the connections.</param>
 /// <param name="limits">What may wait.</param>
 /// <param name="cut">Told why a connection was ended.</param>
-internal sealed class ConnectionMeter(
-    IConnectionGauge gauge, ConnectionLimits limits, Action<ConnectionTraffic, string> cut)
+internal sealed class ConnectionMeter(IConnectionGauge gauge, ConnectionLimits limits, Action<string> cut)
 {
     /// <summary>Pings are no part of a message: what comes as slowly as this is none.</summary>
     internal const long PingBytesPerSecond = 256;
@@ -26,7 +25,7 @@ internal sealed class ConnectionMeter(
     // Clients that take their answers, if slowly, may have so many times as much waiting, all together.
     internal const int TakingFactor = 4;
 
-    // libzmq frees the responses of a connection some time after its end. Until then, a connection that takes nothing
+    // NetMQ frees the responses of a connection some time after its end. Until then, a connection that takes nothing
     // from one look to the next gets no time to resume.
     private const long FreeingMs = 2_000;
 
@@ -95,13 +94,6 @@ internal sealed class ConnectionMeter(
         }
     }
 
-    /// <summary>Ends the connections whose CURVE key is no longer trusted.</summary>
-    internal void EndRevoked()
-    {
-        foreach (Line line in _lines.FindAll(static line => line.Traffic.Key is TrustedKey { IsTrusted: false }))
-            End(line, $"used the revoked CURVE key of {((TrustedKey)line.Traffic.Key!).Name}");
-    }
-
     /// <summary>Looks at the connections.</summary>
     /// <param name="nowMs">Milliseconds of a clock that never falls.</param>
     /// <param name="isSettled">Whether every message that was whole at the look before has been taken.</param>
@@ -133,7 +125,7 @@ internal sealed class ConnectionMeter(
         }
     }
 
-    // What libzmq held at the look before, and what is still no whole message, though all whole ones have been taken.
+    // What the socket held at the look before, and is still no whole message, though all whole ones have been taken.
     // What the system holds does not count: a busy machine leaves much there.
     private bool IsEndless(Line line, long received, long nowMs)
     {
@@ -195,7 +187,7 @@ internal sealed class ConnectionMeter(
         if (gauge.Identify(line.Descriptor) == line.Cookie)
         {
             gauge.End(line.Descriptor);
-            cut(line.Traffic, why);
+            cut(why);
         }
         Remove(line);
     }

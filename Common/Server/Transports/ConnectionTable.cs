@@ -85,7 +85,7 @@ internal sealed class ConnectionTable
             _large.Add(connection);
     }
 
-    // Whether a client has chosen its routing id itself; those that libzmq makes are never used again.
+    // Whether a client has chosen its routing id itself; those that the socket makes are never used again.
     private static bool IsChosen(ReadOnlySpan<byte> identity) => identity.Length > 0 && identity[0] != 0;
 
     private static bool IsIdle(ClientConnection connection) =>

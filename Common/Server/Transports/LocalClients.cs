@@ -11,7 +11,7 @@ namespace Chorus.Common.Messaging;
 /// <param name="link">Listens already, and stops at the disposal.</param>
 /// <param name="limits">The limits of the socket.</param>
 /// <param name="cut">Is told why a connection was ended.</param>
-internal sealed class LocalClients(LocalLink link, ConnectionLimits limits, Action<ConnectionTraffic, string> cut)
+internal sealed class LocalClients(LocalLink link, ConnectionLimits limits, Action<string> cut)
     : IDisposable
 {
     // What the access log shows for these clients. Programs that read it expect an IP address and a port.
@@ -132,7 +132,7 @@ internal sealed class LocalClients(LocalLink link, ConnectionLimits limits, Acti
     private void Cut(Accepted client, string why)
     {
         End(client);
-        cut(client.Connection.Traffic!, why);
+        cut(why);
     }
 
     private sealed record Accepted(LocalConnection Queues, ClientConnection Connection);

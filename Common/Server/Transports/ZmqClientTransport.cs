@@ -1,6 +1,4 @@
-using System.Buffers;
 using Chorus.Common.Hosting;
-using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Storage;
 using Google.Protobuf;
@@ -18,15 +16,6 @@ internal sealed class ZmqClientTransport : IClientTransport, IDisposable
 {
     // So many bad messages in a row end a call, so that a flood of them cannot hold the loop.
     private const int GarbagePerCallMax = 64;
-
-    // A backlog shrinks only if its messages are dropped faster than they arrive.
-    private const int DropsPerCallMax = 16_384;
-
-    // Refusing a shorter frame would cost more than it cost to send it.
-    private const int RefusedBytesMin = 512;
-
-    // Enough for a frame with the most requests that a server takes.
-    private const int RefusalBytesMax = 1 << 20;
 
     private readonly RouterSocket _socket;
     private readonly ListenerWatch _watch;
@@ -57,7 +46,7 @@ internal sealed class ZmqClientTransport : IClientTransport, IDisposable
         ILogger? logger = null)
     {
         options ??= new ZmqTransportOptions();
-        _takesJoins = options.Door == ZapDomain.Joins;
+        _takesJoins = options.Door == PortKind.Joins;
         logger ??= NullLogger.Instance;
         _limits = new ConnectionLimits
         {
@@ -120,7 +109,7 @@ internal sealed class ZmqClientTransport : IClientTransport, IDisposable
     {
         connection = null!;
         frame = default;
-        for (int attempts = 0, drops = 0; attempts - drops < GarbagePerCallMax && drops < DropsPerCallMax; attempts++)
+        for (int attempts = 0; attempts < GarbagePerCallMax; attempts++)
         {
             if (!_socket.TryReceiveFrame(_identity))
             {
@@ -134,12 +123,6 @@ internal sealed class ZmqClientTransport : IClientTransport, IDisposable
             {
                 GarbageTotal++;
                 _watch.NoteGarbage();
-                continue;
-            }
-
-            if (_watch.IsOfCutConnection(traffic, _identity.Span) || Sheds(traffic))
-            {
-                drops++;
                 continue;
             }
 
@@ -204,46 +187,6 @@ internal sealed class ZmqClientTransport : IClientTransport, IDisposable
         _socket.Dispose();
         _identity.Dispose();
         _frame.Dispose();
-    }
-
-    /// <summary>The response that refuses a frame as overloaded; null if it is malformed or not worth one.</summary>
-    /// <param name="frame">Unchecked.</param>
-    /// <param name="mayDrop">Whether it can go without a response, so that only a short one is worth it.</param>
-    internal static byte[]? RefusalOf(ReadOnlySpan<byte> frame, bool mayDrop)
-    {
-        if (!RelayFormat.TryUnwrap(frame, out _, out ReadOnlySpan<byte> requests))
-            requests = frame;
-        if (requests.Length < RefusedBytesMin)
-            return null;
-        const string Cause = "too many requests are waiting", Cure = "Try again later";
-        var responses = new ArrayBufferWriter<byte>();
-        if (TextCommand.IsText(requests))
-        {
-            TextCommand.Render(responses, TextCommandKind.Write, Code.Overloaded, default, cure: Cure);
-            return responses.WrittenSpan.ToArray();
-        }
-        int bytesMax = mayDrop ? requests.Length / 8 : RefusalBytesMax;
-        for (var reader = new WireReader(requests); reader.Read();)
-        {
-            if (!reader.IsDelimited || responses.WrittenCount > bytesMax)
-                return null;
-            WireWriter.AppendResponse(
-                responses, RelayFormat.IdOf(reader.Bytes), Code.Overloaded, default, Cause, Cure, "", 0);
-        }
-        return responses.WrittenCount > 0 ? responses.WrittenSpan.ToArray() : null;
-    }
-
-    // A refusal makes the client try again. A frame that gets none is served, unless it may be dropped.
-    private bool Sheds(ConnectionTraffic traffic)
-    {
-        if (!_watch.Sheds(traffic, _frame, canRefuse: !_takesJoins))
-            return false;
-        bool mayDrop = _watch.MayDrop(traffic);
-        if (_takesJoins || RefusalOf(_frame.Span, mayDrop) is not { } refusal)
-            return mayDrop;
-        _socket.TryAnswer(_identity.Span, [refusal], _envelope.ToArray());
-        _watch.Sent(traffic, refusal.Length);
-        return true;
     }
 
     // A question in an envelope is answered in the same one, in one frame: so it is a connection of its own.

@@ -7,8 +7,8 @@ namespace Chorus.Common.Messaging;
 
 /// <summary>
 /// The feed's socket: an XPUB. A subscriber that does not keep up loses messages beyond the high-water mark, one that
-/// reads nothing for 5 s loses its connection, and with it what was queued for it. libzmq remembers topics without
-/// a limit; at one of its own the outlet closes all connections. Owned by one thread.
+/// reads nothing for 5 s loses its connection, and with it what was queued for it. The socket remembers topics
+/// without a limit; at one of its own the outlet closes all connections. Owned by one thread.
 /// </summary>
 internal sealed class ZmqFeedOutlet : IFeedOutlet, IDisposable
 {
@@ -18,13 +18,11 @@ internal sealed class ZmqFeedOutlet : IFeedOutlet, IDisposable
     /// <summary>Topics that were subscribed to, after which all connections are closed once.</summary>
     public const int TopicsMax = 16_384;
 
-    /// <summary>
-    /// Bytes of topics, after which all connections are closed once: libzmq needs about 50 times as many to keep them.
-    /// </summary>
+    /// <summary>Bytes of topics, after which all connections are closed once.</summary>
     public const int TopicBytesMax = 1 << 20;
 
     /// <summary>
-    /// Bytes of one message of a subscriber, and of subscriptions that others have already, of which libzmq says
+    /// Bytes of one message of a subscriber, and of subscriptions that others have already, of which the socket says
     /// nothing: who sends more is disconnected.
     /// </summary>
     public const int MessageBytesMax = 4 << 20;
@@ -39,9 +37,6 @@ internal sealed class ZmqFeedOutlet : IFeedOutlet, IDisposable
     private bool _isListening = true;
     private int _topics;
     private int _topicBytes;
-    private readonly HashSet<TrustedKey> _subscribers = [];
-    private readonly HashSet<byte[]>? _subscribed;
-    private int _removals;
 
     /// <summary>Listens.</summary>
     /// <param name="context">Outlives the outlet.</param>
@@ -61,17 +56,7 @@ internal sealed class ZmqFeedOutlet : IFeedOutlet, IDisposable
             _socket.Options.MaxMessageSizeBytes = SubscriptionBytesMax;
             _socket.Options.Liveness = TcpLiveness.Quick;
             _socket.Options.Backlog = ListenerWatch.Backlog;
-            // libzmq's queue must never be full (docs/design/sockets.md); the limits on topics bound it.
-            if (context.IsNative)
-                _socket.Options.ReceiveHighWatermark = 0;
-            _socket.Options.RefuseOldVersions = true;
-            _socket.Options.Door = ZapDomain.Log;
-            if (context.Keys is not null)
-            {
-                // Otherwise the key of a topic's second subscriber stays unknown, and its revocation has no effect.
-                _socket.Options.XPublisherVerbose = true;
-                _subscribed = new HashSet<byte[]>(new BytesComparer());
-            }
+            _socket.Options.Door = PortKind.Log;
             LocalEndpoint = _socket.Bind(endpoint, flag);
             _address = _socket.Options.LastEndpoint;
             // Behind the bind: a monitored bind that fails leaves another error number behind.
@@ -105,8 +90,6 @@ internal sealed class ZmqFeedOutlet : IFeedOutlet, IDisposable
         while (_socket.TryReceiveFrame(_message))
         {
             _watch.Taken(_message);
-            if (_watch.Admits(_message, out TrustedKey? holder) && holder is not null)
-                _subscribers.Add(holder);
             // An XPUB also passes on whatever else a subscriber sends.
             if (_message.More || _message.Length == 0 || _message.Span[0] > 1)
             {
@@ -117,19 +100,13 @@ internal sealed class ZmqFeedOutlet : IFeedOutlet, IDisposable
 
             isAdded = _message.Span[0] == 1;
             topic = _message.Span[1..];
-            if (!isAdded)
-                _subscribed?.Remove(topic.ToArray());
-            else if (_subscribed?.Add(topic.ToArray()) == false)
-                continue;
-            else
+            if (isAdded)
                 Count(topic.Length);
             return true;
         }
 
         if (!_isListening)
             _isListening = _socket.TryBind(_address);
-        else if (_socket.Context.Gate is { } gate && gate.Removals != _removals)
-            LeaveUntrusted(gate.Removals);
         _watch.Look();
         return false;
     }
@@ -140,18 +117,6 @@ internal sealed class ZmqFeedOutlet : IFeedOutlet, IDisposable
         // An XPUB never refuses: for a subscriber that is full it drops the whole message.
         if (_socket.TrySendFrame(topic, more: true) && _socket.TrySendFrame(header, more: true))
             _socket.TrySendFrame(records);
-    }
-
-    // A subscriber only listens, so that libzmq never asks again who it is: all come back, except for whom the key has
-    // been taken.
-    private void LeaveUntrusted(int removals)
-    {
-        _removals = removals;
-        if (_subscribers.RemoveWhere(static holder => !holder.IsTrusted) == 0)
-            return;
-        _socket.Unbind(_address);
-        _isListening = false;
-        _subscribers.Clear();
     }
 
     // Not reduced by what is taken back: a subscriber can take back what it never subscribed to. Those who come and go

@@ -45,7 +45,7 @@ internal sealed class ZmqPeerTransport : IPeerTransport, IDisposable
         ILogger? logger = null)
     {
         _context = context;
-        _options = (options ?? new ZmqTransportOptions()) with { Door = ZapDomain.Peers };
+        _options = (options ?? new ZmqTransportOptions()) with { Door = PortKind.Peers };
         _logger = logger ?? NullLogger.Instance;
         var limits = new ConnectionLimits
         {
@@ -97,8 +97,6 @@ internal sealed class ZmqPeerTransport : IPeerTransport, IDisposable
             bool two = _header.More && _socket.TryReceiveFrame(_records);
             if (_header.Length > 0 && !(two && _records.More))
             {
-                if (_watch.Sheds(traffic, _header, two ? _records.Length : 0))
-                    continue;
                 if (!_watch.Admits(_header, out TrustedKey? holder))
                     continue;
                 if (holder is not null && PeerCodec.HasMagic(_header.Span) && !holder.SpeaksFor(_header.Span))

@@ -54,7 +54,7 @@ internal sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
             WaitingBytesInAllMax = MemoryBudget.Share(32, options.WaitingBytesInAllMax),
         };
         _socket = ListenerWatch.OpenRouter(
-            context, endpoint, flag, options with { Door = ZapDomain.Transfer }, limits, logger, out _watch,
+            context, endpoint, flag, options with { Door = PortKind.Transfer }, limits, logger, out _watch,
             // A receiver may pause for its disk; the server gives up its streams after the same time.
             configure: static socket => socket.Liveness = new TcpLiveness(60));
         _receivers = new RouterClients(options.ConnectionsMax, _watch, logger);
@@ -118,8 +118,6 @@ internal sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
                 continue;
             }
 
-            if (_watch.Sheds(traffic, _header, two ? _body.Length : 0))
-                continue;
             if (!_watch.Admits(_header, out TrustedKey? holder))
                 continue;
             if (TryAnswerClient(holder, traffic))

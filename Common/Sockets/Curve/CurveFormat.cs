@@ -48,7 +48,7 @@ internal static class CurveFormat
 
     internal static ReadOnlySpan<byte> Message => "\u0007MESSAGE"u8;
 
-    /// <summary>The whole ERROR command for a key that is not admitted. Libraries know the reason from RFC 27.</summary>
+    /// <summary>The command ERROR for a key that is not admitted. Libraries know the reason from RFC 27.</summary>
     internal static ReadOnlySpan<byte> Denial => "\u0005ERROR\u0003400"u8;
 
     internal static ReadOnlySpan<byte> HelloNonce => "CurveZMQHELLO---"u8;

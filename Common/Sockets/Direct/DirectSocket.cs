@@ -6,7 +6,7 @@ namespace Chorus.Common.Messaging;
 /// <summary>
 /// A socket that speaks ZeroMQ's protocol itself, over TCP connections that never wait. What is sent is written at once
 /// by the thread that sends it; what comes is read by whoever waits in the <see cref="Poller"/> that holds the socket,
-/// or else by <see cref="ReactorThread"/>. Linux only; without keys.
+/// or else by <see cref="ReactorThread"/>. In a context with keys, every connection speaks CURVE. Linux only.
 /// </summary>
 internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
 {
@@ -50,6 +50,22 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
     /// <summary>Whether a descriptor is one of the last of the process. Connections are then accepted slowly.</summary>
     internal Func<nint, bool>? IsScarce { get; set; }
 
+    internal ZmqContext Context => _context;
+
+    /// <summary>The context's keys, from the first bind or connect on; null if it has none.</summary>
+    internal Keyring? Keys { get; private set; }
+
+    /// <summary>The pair with which it listens; null without keys.</summary>
+    internal CurveKeyPair? ServerPair { get; private set; }
+
+    /// <summary>Which of the keyring's server keys the next connection expects.</summary>
+    internal int ServerKeyTurn { get; set; }
+
+    /// <inheritdoc cref="SocketOptions.Door"/>
+    internal PortKind Door { get; set; }
+
+    internal CipherBudget Budget { get; } = new();
+
     /// <summary>Its options.</summary>
     internal SocketSettings Settings { get; } = new();
 
@@ -59,8 +75,11 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
     /// <summary>When <see cref="Tend"/> wants to be called.</summary>
     internal long DueMs => Volatile.Read(ref _dueMs);
 
+    /// <summary>What it tells the other side of itself.</summary>
+    internal byte[] Metadata => FrameFormat.Metadata(TypeName, IdentityToTell);
+
     /// <summary>The protocol's name of the type.</summary>
-    internal ReadOnlySpan<byte> TypeName => _type switch
+    private ReadOnlySpan<byte> TypeName => _type switch
     {
         SocketType.Pair => "PAIR"u8,
         SocketType.Publisher => "PUB"u8,
@@ -73,13 +92,13 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
     };
 
     /// <summary>The name under which the other side may know it.</summary>
-    internal ReadOnlySpan<byte> IdentityToTell =>
+    private ReadOnlySpan<byte> IdentityToTell =>
         _type is SocketType.Request or SocketType.Dealer or SocketType.Router ? _identity : default;
 
     // It is the poller's.
     public int Descriptor => -1;
 
-    /// <summary>The address of the last peer whose handshake failed.</summary>
+    /// <summary>The address of the last peer that was refused.</summary>
     internal string? RefusedPeer { get; set; }
 
     // Without the lock, because every wait asks every socket. Another thread that adds a message wakes the reactor
@@ -111,9 +130,6 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
                     if (_incoming.Unwant(value))
                         TellPublishers(0, value);
                     break;
-                case SocketOption.ZapDomain:
-                    // Old versions of the protocol are always refused.
-                    break;
                 default:
                     throw ZmqException.Last($"setting the socket option {option}", Errno.Invalid);
             }
@@ -122,6 +138,13 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
 
     public int Bind(string address)
     {
+        if (UseKeys() is { } keys && ServerPair is null)
+        {
+            KeyGate gate = _context.Guard(keys);
+            ServerPair = CurveKeyPair.Of(keys.ReadServerSecret());
+            gate.Add(this);
+        }
+
         if (ManagedSocket.Numeric(address) is not { } numbers)
             return Errno.NoDevice;
         IPEndPoint at = Parse(numbers);
@@ -167,6 +190,7 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
             return;
         }
 
+        UseKeys();
         lock (Gate)
         {
             ZmtpConnection wire = new(this, address, Parse(address));
@@ -259,8 +283,12 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
         }
     }
 
-    // It has read what came, or leaves it alone because enough whole messages wait.
-    long IConnectionGauge.Unread(int descriptor) => 0;
+    // Whole frames that are still being opened are no part of an unfinished message.
+    long IConnectionGauge.Unread(int descriptor)
+    {
+        lock (Gate)
+            return _accepted.TryGetValue(descriptor, out ZmtpConnection? wire) ? wire.UnopenedBytes : 0;
+    }
 
     void IConnectionGauge.End(int descriptor)
     {
@@ -270,6 +298,26 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
                 return;
             TcpConnection.End(descriptor);
             wire.Displace();
+        }
+    }
+
+    /// <summary>Closes the connections whose keys are no longer trusted. Any thread.</summary>
+    /// <returns>The key of each.</returns>
+    internal List<TrustedKey> CloseRevoked()
+    {
+        lock (Gate)
+        {
+            List<ZmtpConnection> revoked = _wires.FindAll(static wire => wire.Inlet.Caller is { IsTrusted: false });
+            foreach (ZmtpConnection wire in revoked)
+            {
+                // What the system still holds for that peer must not reach it either.
+                TcpConnection.End(wire.Inlet.Descriptor);
+                wire.Displace();
+                _context.Counters.CountCut();
+            }
+
+            WakeOwner();
+            return revoked.ConvertAll(static wire => wire.Inlet.Caller!);
         }
     }
 
@@ -342,6 +390,15 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
         if (_waiting > 0)
             Monitor.PulseAll(Gate);
         if (!ReferenceEquals(by, Reactor))
+            Reactor.Wake();
+    }
+
+    /// <summary>The same, for a thread that belongs to no reactor.</summary>
+    internal void WakeOwner()
+    {
+        if (_waiting > 0)
+            Monitor.PulseAll(Gate);
+        if (_isPolled)
             Reactor.Wake();
     }
 
@@ -418,6 +475,7 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
     /// <summary>Closes everything; what waits to be sent may go on for as long as the socket lingers.</summary>
     public void Dispose()
     {
+        _context.Gate?.Remove(this);
         lock (Gate)
         {
             _told = null;
@@ -445,6 +503,13 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
     }
 
     private bool HasUnsent => _wires.Exists(static wire => wire.HasUnsent);
+
+    private Keyring? UseKeys()
+    {
+        if (_context.Keys is not null)
+            Libsodium.Require();
+        return Keys = _context.Keys;
+    }
 
     private void Close(Predicate<ZmtpConnection> which)
     {

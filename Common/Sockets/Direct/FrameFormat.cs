@@ -37,7 +37,7 @@ internal static class FrameFormat
         0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,
     ];
 
-    /// <summary>The greeting with keys (RFC 25). The peer's role in it is ignored, because libzmq never sets it.</summary>
+    /// <summary>The greeting with keys (RFC 25). The peer's role in it is ignored: libzmq never sets it.</summary>
     internal static byte[] CurveGreeting(bool isServer)
     {
         byte[] greeting = [.. Greeting];

@@ -44,7 +44,7 @@ internal sealed class Incoming(SocketType type, SocketSettings settings, Request
                 return false;
             if (type == SocketType.Router)
             {
-                message.Set(_begun!.Identity, more: true, _begun.Descriptor);
+                message.Set(_begun!.Identity, more: true, _begun.Descriptor, _begun.Caller);
                 return true;
             }
         }
@@ -223,7 +223,7 @@ internal sealed class Incoming(SocketType type, SocketSettings settings, Request
     {
         if (!_notices.TryDequeue(out Notice notice))
             return false;
-        message.Set(notice.Frame, notice.More, notice.Descriptor);
+        message.Set(notice.Frame, notice.More, notice.Descriptor, caller: null);
         for (int i = _notices.Count == 0 ? _inlets.Count : 0; i > 0; i--)
         {
             ReceiveBuffer inlet = _inlets.Dequeue();

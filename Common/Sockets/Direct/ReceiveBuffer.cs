@@ -39,6 +39,9 @@ internal sealed class ReceiveBuffer(int descriptor)
     /// <summary>The routing id under which a ROUTER hands the messages out.</summary>
     internal byte[] Identity { get; set; } = [];
 
+    /// <summary>Whose key the connection was admitted with. Kept here, as messages outlive a connection.</summary>
+    internal TrustedKey? Caller { get; set; }
+
     /// <summary>Whole messages that can be taken.</summary>
     internal int Messages { get; private set; }
 
@@ -82,6 +85,26 @@ internal sealed class ReceiveBuffer(int descriptor)
         _end += count;
         if (count <= ReadBytesMin / 2)
             _readBytes = ReadBytesMin;
+    }
+
+    /// <summary>Adds frames that have been opened.</summary>
+    /// <param name="rented">A buffer of the shared pool, which is no longer the caller's.</param>
+    /// <param name="count">Bytes at its beginning.</param>
+    internal void Append(byte[] rented, int count)
+    {
+        Tidy();
+        if (_bytes.Length == 0)
+        {
+            (_bytes, _end) = (rented, count);
+            return;
+        }
+
+        // Room for as much again, or a message of many frames would be moved for each of them.
+        if (_bytes.Length - _end < count)
+            MoveToFront(Math.Max(count, Math.Min(_end - _taken, UnfinishedBytesMax)));
+        rented.AsSpan(0, count).CopyTo(_bytes.AsSpan(_end));
+        _end += count;
+        ArrayPool<byte>.Shared.Return(rented);
     }
 
     /// <summary>Looks at the next frame that came whole.</summary>
@@ -159,9 +182,9 @@ internal sealed class ReceiveBuffer(int descriptor)
         _taken = at + length;
         // It is cheaper to move what follows a long frame than the frame.
         if (message is not null && length >= HandedOverBytesMin && _end - _taken <= length / 2)
-            message.Adopt(MoveRest(), at, length, more, descriptor);
+            message.Adopt(MoveRest(), at, length, more, descriptor, Caller);
         else
-            message?.Set(_bytes.AsSpan(at, length), more, descriptor);
+            message?.Set(_bytes.AsSpan(at, length), more, descriptor, Caller);
         if (!more)
         {
             // Commands behind the last message are nobody's.

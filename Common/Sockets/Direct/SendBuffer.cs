@@ -48,19 +48,40 @@ internal sealed class SendBuffer
             return first.Bytes.AsSpan(_written, first.Length - _written);
         if (_gathered.Length == 0)
             _gathered = ArrayPool<byte>.Shared.Rent(PieceBytesMax);
-        int gathered = 0;
-        int from = _written;
+        return _gathered.AsSpan(0, CopyTo(_gathered));
+    }
+
+    /// <summary>The bytes of the first messages, up to the one that reaches a size. None of them is begun.</summary>
+    internal int MeasureMessages(int bytesWanted)
+    {
+        int bytes = 0;
         foreach (Piece piece in _pieces)
         {
-            int length = Math.Min(piece.Length - from, _gathered.Length - gathered);
-            piece.Bytes.AsSpan(from, length).CopyTo(_gathered.AsSpan(gathered));
-            gathered += length;
-            from = 0;
-            if (gathered == _gathered.Length)
+            bytes += piece.Length;
+            if (piece.IsLast && bytes >= bytesWanted)
                 break;
         }
 
-        return _gathered.AsSpan(0, gathered);
+        return bytes;
+    }
+
+    /// <summary>Copies the next bytes, which stay.</summary>
+    /// <returns>How many there were room for.</returns>
+    internal int CopyTo(Span<byte> to)
+    {
+        int copied = 0;
+        int from = _written;
+        foreach (Piece piece in _pieces)
+        {
+            int length = Math.Min(piece.Length - from, to.Length - copied);
+            piece.Bytes.AsSpan(from, length).CopyTo(to[copied..]);
+            copied += length;
+            from = 0;
+            if (copied == to.Length)
+                break;
+        }
+
+        return copied;
     }
 
     /// <summary>Notes how many of them have gone out.</summary>

@@ -1,6 +1,6 @@
 namespace Chorus.Common.Messaging;
 
-/// <summary>The options of a <see cref="DirectSocket"/>, with libzmq's defaults.</summary>
+/// <summary>The options of a <see cref="DirectSocket"/>, with ZeroMQ's defaults.</summary>
 internal sealed class SocketSettings
 {
     internal long LingerMs { get; private set; } = -1;

@@ -7,9 +7,14 @@ namespace Chorus.Common.Messaging;
 /// One TCP connection of a <see cref="DirectSocket"/>: the greeting, frames in both directions, pings. One that this
 /// side makes is made again whenever it breaks. Everything happens under the socket's lock.
 /// </summary>
+/// <remarks>
+/// <see cref="Inlet"/> and the queue of outgoing messages always hold frames in the clear. With keys, only
+/// <see cref="SealedInput"/> adds to the former, and only <see cref="SealedOutput"/> takes from the latter.
+/// </remarks>
 internal sealed class ZmtpConnection : IWatched
 {
     private const int CommandBytesMax = 8 << 10;
+    private const int DeniedStatus = 400;
     private const int PingContextBytesMax = 16;
     private const int UnreadBytesAtOnce = 4 << 10;
     private const int UnreadPartsMax = 16;
@@ -36,12 +41,25 @@ internal sealed class ZmtpConnection : IWatched
     // An owner that does not read is disconnected again and again. It must not collect a full buffer each time.
     private ReceiveBuffer? _earlierInlet;
 
+    // What the descriptor is read into: the inlet itself, unless there are keys.
+    private ReceiveBuffer _received = new(-1);
+
+    // With keys, of the present TCP connection: the first while it is introducing, the others while it stands.
+    private HandshakeWork? _handshake;
+    private SealedInput? _sealedInput;
+    private SealedOutput? _sealedOutput;
+
+    // Which of the keyring's server keys the present attempt expects.
+    private int _serverKeyTurn;
+
     /// <summary>A connection that has not begun.</summary>
     /// <param name="socket">Whose.</param>
     /// <param name="address">Where it comes in, or leads to.</param>
     /// <param name="target">Where it leads to; null: it comes in.</param>
     internal ZmtpConnection(DirectSocket socket, string address, IPEndPoint? target) =>
         (_socket, Address, Target) = (socket, address, target);
+
+    internal DirectSocket Socket => _socket;
 
     /// <summary>Where it came in, or leads to.</summary>
     internal string Address { get; }
@@ -79,7 +97,15 @@ internal sealed class ZmtpConnection : IWatched
     internal bool IsFull => _outlet.Messages >= _socket.Settings.SendHighWatermark;
 
     /// <summary>Whether something waits to be written.</summary>
-    internal bool HasUnsent => !_outlet.IsEmpty && !IsClosed;
+    internal bool HasUnsent => (!_outlet.IsEmpty || _sealedOutput is { HasCiphertext: true }) && !IsClosed;
+
+    /// <summary>Bytes that have been read, and that another thread has yet to open.</summary>
+    internal int UnopenedBytes => _sealedInput?.WaitingBytes ?? 0;
+
+    /// <summary>The limit on the body of a frame in the clear.</summary>
+    internal long FrameBytesMax => Stands
+        ? Math.Max(_socket.Settings.MaxMessageSize, PingContextBytesMax * 2)
+        : CommandBytesMax;
 
     /// <summary>Whether messages may be given to it: those for a connection that does not stand yet wait.</summary>
     internal bool TakesMessages =>
@@ -114,7 +140,7 @@ internal sealed class ZmtpConnection : IWatched
     internal void Send(ReadOnlySpan<byte> first, ReadOnlySpan<byte> second = default)
     {
         int written = 0;
-        if (_outlet.IsEmpty && Stands && !_isDeaf)
+        if (!IsEncrypted && _outlet.IsEmpty && Stands && !_isDeaf)
         {
             written = LinuxSockets.Write(_descriptor, first, second);
             BytesWritten += Math.Max(0, written);
@@ -129,7 +155,10 @@ internal sealed class ZmtpConnection : IWatched
         if ((_isDeaf || !Stands) && (Target is null || IsClosed || _socket.Settings.Immediate))
             return;
         _outlet.Add(first, second, written);
-        AwaitNews();
+        if (_sealedOutput is { HasCiphertext: false })
+            Flush();
+        else
+            AwaitNews();
     }
 
     /// <summary>Does what is due.</summary>
@@ -171,7 +200,7 @@ internal sealed class ZmtpConnection : IWatched
         _state = WireState.Closed;
     }
 
-    /// <summary>Ends the connection: somebody else has its name, or too much waits on it.</summary>
+    /// <summary>Ends the connection: somebody else has its name, its key is revoked, or too much waits.</summary>
     internal void Displace() => Lose(0);
 
     /// <summary>Has another reactor move its bytes.</summary>
@@ -184,13 +213,19 @@ internal sealed class ZmtpConnection : IWatched
         to.Watch(_descriptor, this, 0, awaited);
     }
 
+    private bool IsEncrypted => _socket.Keys is not null;
+
+    private bool IsOpening => _sealedInput is { IsBusy: true };
+
+    // The queue of an encrypted connection is not waiting for room while another thread seals.
+    private bool AwaitsRoom => Stands && !_isDeaf && (_sealedOutput?.HasCiphertext ?? !_outlet.IsEmpty);
+
     private uint Wanted =>
         _descriptor < 0
             ? 0
             : _state == WireState.Connecting
                 ? LinuxSockets.Writable
-                : (_outlet.IsEmpty || !Stands || _isDeaf ? 0 : LinuxSockets.Writable)
-                    | (Inlet.IsFull ? 0 : LinuxSockets.Readable);
+                : (AwaitsRoom ? LinuxSockets.Writable : 0) | (Inlet.IsFull || IsOpening ? 0 : LinuxSockets.Readable);
 
     private void AwaitNews()
     {
@@ -206,6 +241,7 @@ internal sealed class ZmtpConnection : IWatched
         if (Inlet.IsFull)
             _earlierInlet = Inlet;
         Inlet = new ReceiveBuffer(descriptor) { Wire = this };
+        _received = IsEncrypted ? new ReceiveBuffer(descriptor) : Inlet;
         LinuxSockets.Prepare(descriptor, _socket.Settings);
     }
 
@@ -265,18 +301,28 @@ internal sealed class ZmtpConnection : IWatched
         _state = WireState.Greeting;
         SetLimit(_socket.Settings.HandshakeTimeoutMs);
         _heardAtMs = Environment.TickCount64;
-        if (LinuxSockets.Write(_descriptor, FrameFormat.Greeting, default) == FrameFormat.GreetingBytes)
+        if (TryWriteWhole(IsEncrypted ? FrameFormat.CurveGreeting(isServer: Target is null) : FrameFormat.Greeting))
             AwaitNews();
-        else
-            Lose(0);
+    }
+
+    // For the greeting and the handshake, for which a new connection always has room.
+    private bool TryWriteWhole(ReadOnlySpan<byte> bytes)
+    {
+        if (LinuxSockets.Write(_descriptor, bytes, default) == bytes.Length)
+            return true;
+        Lose(0);
+        return false;
     }
 
     private void Read()
     {
-        int count = LinuxSockets.Read(_descriptor, Inlet.Room());
+        // The buffer belongs to another thread.
+        if (IsOpening)
+            return;
+        int count = LinuxSockets.Read(_descriptor, _received.Room());
         if (count <= 0)
         {
-            Inlet.Tidy();
+            _received.Tidy();
             if (!LinuxSockets.IsNothing(count))
                 Lose(count);
             return;
@@ -284,9 +330,26 @@ internal sealed class ZmtpConnection : IWatched
 
         (_heardAtMs, _askedAtMs, _hasHeard) = (Environment.TickCount64, 0, true);
         BytesRead += count;
-        Inlet.Add(count);
+        _received.Add(count);
         if (_state == WireState.Greeting && !TakeGreeting())
             return;
+        if (IsEncrypted)
+        {
+            // READY and the first messages can come in one read.
+            TakeHandshake();
+            _sealedInput?.Open();
+        }
+        else
+        {
+            TakeFrames();
+        }
+
+        GoOn();
+    }
+
+    /// <summary>Obeys the commands that have come into the inlet, and tells the socket of whole messages.</summary>
+    internal void TakeFrames()
+    {
         int before = Inlet.Messages;
         int seen;
         while ((seen = Inlet.See(FrameBytesMax, out int flags, out ReadOnlySpan<byte> body)) > 0)
@@ -308,17 +371,12 @@ internal sealed class ZmtpConnection : IWatched
         Inlet.Shrink();
         if (Inlet.Messages > before)
             _socket.Heard(this);
-        GoOn();
     }
-
-    private long FrameBytesMax => Stands
-        ? Math.Max(_socket.Settings.MaxMessageSize, PingContextBytesMax * 2)
-        : CommandBytesMax;
 
     private bool TakeGreeting()
     {
-        ReadOnlySpan<byte> begin = Inlet.Unseen;
-        if (!FrameFormat.IsGreeting(begin, "NULL"u8))
+        ReadOnlySpan<byte> begin = _received.Unseen;
+        if (!FrameFormat.IsGreeting(begin, IsEncrypted ? "CURVE"u8 : "NULL"u8))
         {
             Refuse();
             return false;
@@ -326,13 +384,79 @@ internal sealed class ZmtpConnection : IWatched
 
         if (begin.Length < FrameFormat.GreetingBytes)
             return false;
-        Inlet.Forget(FrameFormat.GreetingBytes);
-        byte[] ready = FrameFormat.ReadyFrame(FrameFormat.Metadata(_socket.TypeName, _socket.IdentityToTell));
+        _received.Forget(FrameFormat.GreetingBytes);
         _state = WireState.Introducing;
-        if (LinuxSockets.Write(_descriptor, ready, default) == ready.Length)
-            return true;
-        Lose(0);
-        return false;
+        if (_socket.Keys is not { } keys)
+            return TryWriteWhole(FrameFormat.ReadyFrame(_socket.Metadata));
+        _serverKeyTurn = _socket.ServerKeyTurn;
+        _handshake = Target is null
+            ? new HandshakeWork(this, _socket.Context.Gate!, _socket.ServerPair!, TcpConnection.PeerOf(_descriptor))
+            : new HandshakeWork(this, keys.NewHandshake(_serverKeyTurn, _socket.Metadata));
+        _handshake.Begin();
+        return true;
+    }
+
+    private void TakeHandshake()
+    {
+        while (_handshake is { } handshake)
+        {
+            ReadOnlySpan<byte> unseen = _received.Unseen;
+            int header = FrameFormat.ReadHeader(unseen, out _, out long length);
+            // The sides take turns, so nothing may come while our command is still being computed.
+            if (header < 0 || length > CommandBytesMax || (handshake.IsBusy && !unseen.IsEmpty))
+            {
+                Refuse();
+                return;
+            }
+
+            if (header == 0 || length > unseen.Length - header)
+            {
+                _received.Tidy();
+                _received.Shrink();
+                return;
+            }
+
+            byte[] command = unseen.Slice(header, (int)length).ToArray();
+            _received.Forget(header + command.Length);
+            handshake.Take(command);
+        }
+    }
+
+    /// <summary>Does what follows from a step of the handshake.</summary>
+    internal void Follow(HandshakeStep step)
+    {
+        if (step is HandshakeStep.Established established)
+        {
+            Inlet.Caller = _handshake!.Caller;
+            _handshake.Close();
+            _handshake = null;
+            _sealedInput = new SealedInput(this, _received, established.Opener);
+            _sealedOutput = new SealedOutput(this, _outlet, established.Sealer);
+        }
+
+        // If the key was revoked since it was admitted, the socket has already looked for its connections.
+        if (Inlet.Caller is { IsTrusted: false })
+        {
+            Displace();
+            return;
+        }
+
+        if (step.Reply.Length > 0 && !TryWriteWhole(FrameFormat.CommandFrame(step.Reply)))
+            return;
+        switch (step)
+        {
+            case HandshakeStep.Established { PeerMetadata: var metadata }:
+                if (!Introduce(metadata))
+                    Refuse();
+                break;
+            case HandshakeStep.Denied:
+                FailHandshake(SocketEventKind.HandshakeFailedAuthentication, DeniedStatus);
+                Drop(isProtocol: true);
+                break;
+            case HandshakeStep.Failed:
+                Refuse();
+                break;
+        }
     }
 
     private bool Obey(ReadOnlySpan<byte> command)
@@ -403,7 +527,7 @@ internal sealed class ZmtpConnection : IWatched
         {
             // What waits in the system was not looked at yet where the whole process stood still.
             // A side that can be told nothing any more has gone, even if nobody takes what it has said.
-            _hasHeard = Inlet.IsFull && !_isDeaf;
+            _hasHeard = (Inlet.IsFull && !_isDeaf) || IsOpening;
             if (!_hasHeard)
                 Read();
             if (!Stands)
@@ -420,7 +544,7 @@ internal sealed class ZmtpConnection : IWatched
         if (intervalMs > 0 && _askedAtMs == 0 && nowMs - _heardAtMs >= intervalMs)
         {
             _askedAtMs = nowMs;
-            _pingPosition = BytesWritten + _outlet.CountBytes();
+            _pingPosition = BytesWritten + (_sealedOutput?.EstimateUnwritten() ?? _outlet.CountBytes());
             _deliveredPosition = DeliveredPosition();
             _outOfOrderSegments = TcpConnection.OutOfOrderSegments(_descriptor);
             Send([FrameFormat.Command, 7, 4, (byte)'P', (byte)'I', (byte)'N', (byte)'G', 0, 0]);
@@ -452,15 +576,14 @@ internal sealed class ZmtpConnection : IWatched
         _askedAtMs == 0 ? long.MaxValue : _askedAtMs + patienceMs,
         _silenceMaxMs == long.MaxValue ? long.MaxValue : _heardAtMs + _silenceMaxMs);
 
-    private void Flush()
+    /// <summary>Writes what waits, as far as there is room.</summary>
+    internal void Flush()
     {
-        while (!_outlet.IsEmpty && !_isDeaf)
+        while (Stands && !_isDeaf && NextToWrite() is { IsEmpty: false } next)
         {
-            ReadOnlySpan<byte> next = _outlet.Next();
             int written = LinuxSockets.Write(_descriptor, next, default);
-            BytesWritten += Math.Max(0, written);
             if (written > 0)
-                _outlet.Written(written);
+                NoteWritten(written);
             else if (written < 0 && !LinuxSockets.IsNothing(written))
                 _isDeaf = true;
             if (written < next.Length)
@@ -471,21 +594,58 @@ internal sealed class ZmtpConnection : IWatched
         AwaitNews();
     }
 
-    private void Refuse()
+    private ReadOnlySpan<byte> NextToWrite()
+    {
+        if (IsEncrypted)
+            return _sealedOutput!.Next();
+        return _outlet.IsEmpty ? default : _outlet.Next();
+    }
+
+    private void NoteWritten(int count)
+    {
+        BytesWritten += count;
+        if (IsEncrypted)
+            _sealedOutput!.Written(count);
+        else
+            _outlet.Written(count);
+    }
+
+    /// <summary>Ends the connection, because the other side has violated the protocol or a limit.</summary>
+    internal void Refuse()
     {
         if (!Stands)
         {
             _socket.RefusedPeer = TcpConnection.PeerOf(_descriptor);
-            _socket.Tell(SocketEventKind.HandshakeFailedProtocol, _descriptor);
+            FailHandshake(SocketEventKind.HandshakeFailedProtocol, _descriptor);
         }
+        Drop(isProtocol: true);
+    }
+
+    /// <summary>Ends the connection, because a frame was not the next one that the other side has sealed.</summary>
+    internal void RefuseForgery()
+    {
+        _socket.RefusedPeer = TcpConnection.PeerOf(_descriptor);
+        _socket.Tell(SocketEventKind.Forged, _descriptor);
         Drop(isProtocol: true);
     }
 
     private void Lose(int error)
     {
         if (_state is WireState.Greeting or WireState.Introducing)
-            _socket.Tell(SocketEventKind.HandshakeFailed, -error);
+            FailHandshake(SocketEventKind.HandshakeFailed, -error);
         Drop(isProtocol: false);
+    }
+
+    // Keys may be in rotation, so the next attempt uses the keyring as it is then. A server that has another key than
+    // the expected one says nothing, and only ends the connection.
+    private void FailHandshake(SocketEventKind how, int value)
+    {
+        _socket.Tell(how, value);
+        if (Target is null || _handshake is null)
+            return;
+        _socket.Keys!.BeginRefresh();
+        if (how != SocketEventKind.HandshakeFailedAuthentication)
+            _socket.ServerKeyTurn = (_serverKeyTurn + 1) % _socket.Keys.ServerKeys.Count;
     }
 
     private void Drop(bool isProtocol)
@@ -516,6 +676,12 @@ internal sealed class ZmtpConnection : IWatched
         _socket.Reactor.Watch(_descriptor, this, _awaited, 0);
         LinuxSockets.Close(_descriptor);
         (_descriptor, _awaited) = (-1, 0);
+        if (IsEncrypted && _sealedInput is null)
+            _received.Release();
+        _handshake?.Close();
+        _sealedInput?.Close();
+        _sealedOutput?.Close();
+        (_handshake, _sealedInput, _sealedOutput) = (null, null, null);
     }
 
     private void Retry()

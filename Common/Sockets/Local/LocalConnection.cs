@@ -65,7 +65,7 @@ internal sealed class FrameQueue(Action wake)
             return false;
         Volatile.Write(ref _movedAtMs, Environment.TickCount64);
         Interlocked.Add(ref _bytes, -frame.Length);
-        message.Adopt(frame.Buffer, 0, frame.Length, more: false, descriptor: -1);
+        message.Adopt(frame.Buffer, 0, frame.Length, more: false, descriptor: -1, caller: null);
         return true;
     }
 }

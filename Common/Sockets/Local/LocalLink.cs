@@ -60,7 +60,7 @@ internal sealed class LocalLink(params string[] addresses)
             TrustedKey? holder = null;
             if (keys is not null)
             {
-                holder = listener.Context.Gate?.HolderOf(keys.PublicKey, ZapDomain.Clients);
+                holder = listener.Context.Gate?.HolderOf(keys.PublicKey, PortKind.Clients);
                 if (holder is null)
                     return SocketEventKind.HandshakeFailedAuthentication;
             }

@@ -41,7 +41,7 @@ internal sealed class CurveRelay : IDisposable
     /// <summary>Listens for NetMQ.</summary>
     /// <param name="server">Where its connections lead.</param>
     /// <param name="settings">Apply to the connections to the server.</param>
-    /// <param name="report">Receives the events that libzmq would report, on a thread of the relay.</param>
+    /// <param name="report">Receives the events of the real connection, on a thread of the relay.</param>
     /// <exception cref="SocketException">No port on loopback can be opened.</exception>
     public CurveRelay(IPEndPoint server, RelaySettings settings, Action<SocketEvent> report)
     {

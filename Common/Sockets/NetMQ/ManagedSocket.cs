@@ -16,7 +16,7 @@ namespace Chorus.Common.Messaging;
 /// </summary>
 internal sealed class ManagedSocket : ISocketDriver
 {
-    // As many as libzmq gets, and the pairs behind the monitors.
+    // 4,096 sockets, and the pairs behind the monitors.
     private const int SocketsMax = 3 * 4096;
 
     // How often a call that waits looks whether its context was closed.
@@ -177,9 +177,6 @@ internal sealed class ManagedSocket : ISocketDriver
                 break;
             case SocketOption.CurveSecretKey:
                 _socket.Options.CurveCertificate = new NetMQCertificate(value.ToArray(), _publicKey);
-                break;
-            case SocketOption.ZapDomain:
-                // Guards libzmq against a fault of its own.
                 break;
             default:
                 throw Missing(option);
@@ -408,7 +405,7 @@ internal sealed class ManagedSocket : ISocketDriver
         // Descriptors are not told.
         news is NetMQMonitorErrorEventArgs error ? NumberOf(error.ErrorCode) : -1);
 
-    // One can listen on an interface by its name, as with libzmq. NetMQ would ask the resolver for it.
+    // One can listen on an interface by its name, as ZeroMQ allows. NetMQ would ask the resolver for it.
     internal static string? Numeric(string address)
     {
         int end = address.LastIndexOf(':');
@@ -469,8 +466,8 @@ internal sealed class ManagedSocket : ISocketDriver
         _ => Errno.Invalid,
     };
 
-    private static ZmqException Missing(SocketOption option) => new(
-        $"NetMQ has no socket option {option}: install libzmq (package libzmq5 or zeromq)", Errno.Invalid);
+    private static ZmqException Missing(SocketOption option) =>
+        new($"NetMQ has no socket option {option}", Errno.Invalid);
 
     [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "m_socket")]
     private static extern ref Socket SystemSocketOf(

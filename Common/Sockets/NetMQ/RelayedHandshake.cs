@@ -11,7 +11,7 @@ internal static class RelayedHandshake
     // WELCOME has 168 bytes, and READY has 30 and a few properties.
     private const int CommandBytesMax = 4096;
 
-    /// <summary>Returns when the handshake has ended, with the event that libzmq reports for that outcome.</summary>
+    /// <summary>Returns when the handshake has ended, with the event for that outcome.</summary>
     public static SocketEventKind Forward(Socket server, Socket client)
     {
         try

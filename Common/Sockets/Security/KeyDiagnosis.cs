@@ -48,9 +48,8 @@ internal sealed class KeyDiagnosis(ZmqContext context, Endpoint server)
 
     private bool IsConnected => Environment.TickCount64 - _connectedAtMs > HandshakeMsMax;
 
-    // The server is gone if attempts no longer fail this way. Without keys, libzmq makes no further attempt.
-    private bool IsOutdated => _failures is null || (Environment.TickCount64 - _lastFailureMs > OutdatedMs
-        && (context.Library != ZmqLibrary.Native || context.Keys is not null));
+    // The server is gone if attempts no longer fail this way.
+    private bool IsOutdated => _failures is null || Environment.TickCount64 - _lastFailureMs > OutdatedMs;
 
     public void Note(SocketEventKind happened)
     {

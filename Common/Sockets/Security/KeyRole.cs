@@ -27,8 +27,8 @@ public enum KeyRole
     Consumer,
 }
 
-/// <summary>A port that is guarded by keys, as the domain in which it is asked for.</summary>
-internal enum ZapDomain
+/// <summary>A port that is guarded by keys.</summary>
+internal enum PortKind
 {
     /// <summary>Where clients ask.</summary>
     Clients = 0,
@@ -53,36 +53,25 @@ internal static class KeyRules
     internal static string Name(this KeyRole role) => role.ToString().ToLowerInvariant();
 
     /// <summary>
-    /// Whether a key may connect there. The client and transfer ports check each request. The feed cannot: libzmq
+    /// Whether a key may connect there. The client and transfer ports check each request. The feed cannot: its socket
     /// serves a subscription before its owner sees it.
     /// </summary>
-    internal static bool Opens(this Grant grant, ZapDomain door) => grant.HeldBy("", hasToken: false).Has(door switch
+    internal static bool Opens(this Grant grant, PortKind door) => grant.HeldBy("", hasToken: false).Has(door switch
     {
-        ZapDomain.Clients or ZapDomain.Transfer => Rights.Status,
-        ZapDomain.Log => Rights.Log,
-        ZapDomain.Joins => Rights.Observe,
-        ZapDomain.Peers => Rights.Member,
+        PortKind.Clients or PortKind.Transfer => Rights.Status,
+        PortKind.Log => Rights.Log,
+        PortKind.Joins => Rights.Observe,
+        PortKind.Peers => Rights.Member,
         _ => Rights.Unlisted,
     });
 
-    /// <summary>The domain of a door, as ZAP names it.</summary>
-    internal static string Domain(this ZapDomain door) => door switch
+    /// <summary>What a door is for, as the log names it.</summary>
+    internal static string Purpose(this PortKind door) => door switch
     {
-        ZapDomain.Clients => "clients",
-        ZapDomain.Peers => "replicas",
-        ZapDomain.Joins => "nodes that join",
-        ZapDomain.Transfer => "state transfer",
+        PortKind.Clients => "clients",
+        PortKind.Peers => "replicas",
+        PortKind.Joins => "nodes that join",
+        PortKind.Transfer => "state transfer",
         _ => "the log",
     };
-
-    /// <summary>The door of a domain; null: there is none.</summary>
-    internal static ZapDomain? DoorOf(string domain)
-    {
-        foreach (ZapDomain door in Enum.GetValues<ZapDomain>())
-        {
-            if (door.Domain() == domain)
-                return door;
-        }
-        return null;
-    }
 }

@@ -149,7 +149,7 @@ public sealed class Keyring
         _ => null,
     };
 
-    /// <summary>Has a socket show this process's key to whom it connects with.</summary>
+    /// <summary>Has a socket of NetMQ show this process's key to whom it connects with.</summary>
     /// <param name="options">Of the socket; they hold for connections that are made from now on.</param>
     /// <param name="turn">Which of the servers' keys the other side must have: each in turn.</param>
     internal void SecureClient(SocketOptions options, int turn)
@@ -160,18 +160,17 @@ public sealed class Keyring
         options.Set(SocketOption.CurveSecretKey, held.Own.SecretKey);
     }
 
+    /// <summary>The client's side of a handshake, with the keys as they are now.</summary>
+    /// <param name="turn">Which of the servers' keys the other side must have: each in turn.</param>
+    /// <param name="metadata">What the socket tells of itself.</param>
+    internal CurveClientHandshake NewHandshake(int turn, byte[] metadata)
+    {
+        Held held = _held;
+        return new(held.Own.PublicKey, held.Own.SecretKey!, held.Servers[turn % held.Servers.Length], metadata);
+    }
+
     /// <summary>The secret key of the cluster, which only servers have.</summary>
     internal byte[] ReadServerSecret() => [.. KeyFile.Read(SecretFileOf(ServerName)).Keys.SecretKey!];
-
-    /// <summary>Has a socket listen for who has a key that opens a door.</summary>
-    internal void SecureServer(SocketOptions options, ZapDomain door)
-    {
-        KeyFile server = KeyFile.Read(SecretFileOf(ServerName));
-        options.Set(SocketOption.CurveServer, 1);
-        options.Set(SocketOption.CurveSecretKey, server.Keys.SecretKey);
-        options.Set(SocketOption.ZapDomain, System.Text.Encoding.ASCII.GetBytes(door.Domain()));
-        options.Set(SocketOption.ZapEnforceDomain, 1);
-    }
 
     private Held Read()
     {

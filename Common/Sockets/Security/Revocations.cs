@@ -16,7 +16,7 @@ internal sealed class Revocations(string folder)
     private const string Heading = "# Fingerprints that Client access revoke has revoked. Copy this to all servers.";
 
     private Dictionary<string, string[]> _files = [];
-    private HashSet<string> _inForce = [];
+    private volatile HashSet<string> _inForce = [];
 
     /// <summary>SHA-256, in hexadecimal, of a public key or a token's hash as its file has it.</summary>
     public static string FingerprintOf(string credential) =>

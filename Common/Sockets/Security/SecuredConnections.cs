@@ -1,9 +1,9 @@
 namespace Chorus.Common.Messaging;
 
 /// <summary>
-/// The connections that a socket makes with keys. libzmq keeps the keys of the first attempt, and gives up for good
-/// when it is refused; so after a greeting that failed, this connects anew: with the keys as they are in the folder by
-/// then, and with the next key of the servers. Owned by the socket's thread.
+/// The connections that a socket of NetMQ makes with keys. NetMQ keeps the keys of the first attempt; so after a
+/// greeting that failed, this connects anew: with the keys as they are in the folder by then, and with the next key of
+/// the servers. Owned by the socket's thread.
 /// </summary>
 internal sealed class SecuredConnections(ZmqSocket socket, Keyring keys)
 {
@@ -36,7 +36,7 @@ internal sealed class SecuredConnections(ZmqSocket socket, Keyring keys)
         if (happened is not (SocketEventKind.HandshakeFailed or SocketEventKind.HandshakeFailedProtocol
             or SocketEventKind.HandshakeFailedAuthentication))
             return;
-        // A server that has another key than it should says nothing: it only ends the connection. libzmq tries the same
+        // A server that has another key than it should says nothing: it only ends the connection. NetMQ tries the same
         // one several times meanwhile.
         _mayHaveOtherKey = happened != SocketEventKind.HandshakeFailedAuthentication;
         DueMs = Math.Min(DueMs, Environment.TickCount64 + PauseMs);

@@ -1,14 +1,11 @@
 namespace Chorus.Common.Messaging;
 
 /// <summary>Somebody whose key is trusted.</summary>
-/// <param name="number">Stands for the key on its connections; never given twice in a process.</param>
 /// <param name="name">The owner.</param>
 /// <param name="grant">What the owner may do.</param>
-internal sealed class TrustedKey(int number, string name, Grant grant)
+internal sealed class TrustedKey(string name, Grant grant)
 {
     private volatile bool _isTrusted = true;
-
-    internal int Number => number;
 
     internal string Name => name;
 
@@ -35,7 +32,7 @@ internal sealed class TrustedKeys(string folder)
     private readonly Revocations _revocations = new(folder);
     private volatile Dictionary<string, string> _withoutRole = [];
     private volatile Dictionary<string, TrustedKey> _byKey = [];
-    private volatile TrustedKey[] _byNumber = [];
+    private int _additions;
     private volatile int _removals;
     private volatile GrantSet _grants = new([]);
 
@@ -50,7 +47,7 @@ internal sealed class TrustedKeys(string folder)
     /// <summary>The keys in force. Any thread.</summary>
     internal GrantSet Grants => _grants;
 
-    /// <summary>Whether a key is listed as revoked. For the thread that reads the folder.</summary>
+    /// <summary>Whether a key is listed as revoked. Any thread.</summary>
     internal bool IsRevoked(string publicKey) => _revocations.Contains(Revocations.FingerprintOf(publicKey));
 
     /// <summary>The files of the keys that are refused because they name no role, by public key.</summary>
@@ -89,24 +86,17 @@ internal sealed class TrustedKeys(string folder)
     internal TrustedKey? Find(string publicKey) =>
         _byKey.GetValueOrDefault(publicKey) is { IsTrusted: true } key ? key : null;
 
-    /// <summary>Who has the key with a number; null: nobody, or nobody any more.</summary>
-    internal TrustedKey? Find(int number)
-    {
-        TrustedKey[] all = _byNumber;
-        return (uint)number < (uint)all.Length && all[number].IsTrusted ? all[number] : null;
-    }
-
     /// <summary>Reads what has changed.</summary>
     /// <returns>What is wrong, in sentences; what was read before stays in force then.</returns>
     internal IReadOnlyList<string> Read()
     {
         List<string> troubles = [];
-        (int Added, int Removed) before = (_byNumber.Length, _removals);
+        (int Added, int Removed) before = (_additions, _removals);
         _revocations.Read(troubles);
         troubles.AddRange(ReadKeys());
         foreach (string name in _files.Keys.Where(name => IsRevoked(_files[name].PublicKey)).ToArray())
             Remove(name);
-        if (before == (_byNumber.Length, _removals))
+        if (before == (_additions, _removals))
             return troubles;
         _byKey = _files.Values.GroupBy(file => file.PublicKey)
             .ToDictionary(file => file.Key, file => file.First().Key);
@@ -170,8 +160,8 @@ internal sealed class TrustedKeys(string folder)
             return;
         }
         Remove(file);
-        var added = new TrustedKey(_byNumber.Length, key.Name, grant);
-        _byNumber = [.. _byNumber, added];
+        var added = new TrustedKey(key.Name, grant);
+        _additions++;
         _files[file] = (text, key.PublicKey, added);
     }
 

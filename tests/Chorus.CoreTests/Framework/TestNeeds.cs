@@ -22,7 +22,7 @@ internal sealed class TestNeeds(Func<string, string?> variable, Func<string, boo
         if (variable("CI") == "true")
             return null;
         return traits.Where(trait => trait.Name == "Needs" && !_tools.GetOrAdd(trait.Value, hasTool))
-            .Select(trait => $"needs {trait.Value}, which scripts/test installs").FirstOrDefault();
+            .Select(trait => $"needs {trait.Value}; scripts/test installs what it can").FirstOrDefault();
     }
 
     // It asks the same function as scripts/test, so that the two cannot disagree.

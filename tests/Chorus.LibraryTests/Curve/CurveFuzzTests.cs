@@ -76,6 +76,9 @@ public sealed class CurveFuzzTests(ITestOutputHelper output)
                 if (part == "vouch" && damaged.Length > bytes.Length)
                     damaged = damaged[..bytes.Length];
                 mayPass = part == "metadata" ? IsMetadata(damaged) : damaged.SequenceEqual(bytes);
+                // Curve25519 ignores the highest bit, so this is the same key, and the vouch names it in the same way.
+                if (part == "transient key")
+                    mayPass |= damaged.SequenceEqual(CurveHandshakeTests.Flipped(bytes, 255));
                 return damaged;
             }),
         };

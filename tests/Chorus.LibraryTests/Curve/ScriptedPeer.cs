@@ -18,7 +18,7 @@ internal sealed class ScriptedPeer(ScriptedKeys own, string socketType = "DEALER
     private XSalsa20Poly1305? _session;
     private bool _isServer;
 
-    /// <summary>Gets each part by its name, before it is sealed or sent, and returns what to use in its place.</summary>
+    /// <summary>Gets each part by its name, before it is sealed or sent, and returns what to use instead.</summary>
     public Func<string, byte[], byte[]> Edit { get; set; } = static (_, bytes) => bytes;
 
     /// <summary>The key of the boxes that belong to an own public key of zeros.</summary>

@@ -91,7 +91,7 @@ public sealed class KeyFileTests : IDisposable
         Directory.CreateDirectory(keys.TrustedPath);
         Assert.Contains("holds no CURVE key, so the previously", Assert.Single(trusted.Read()),
             StringComparison.Ordinal);
-        Assert.Same(before, trusted.Find(before.Number));
+        Assert.Same(before, trusted.Find(alice));
     }
 
     [Fact]

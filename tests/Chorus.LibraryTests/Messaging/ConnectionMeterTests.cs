@@ -15,7 +15,7 @@ public sealed class ConnectionMeterTests : IConnectionGauge
     public void After_a_cut_a_client_that_reads_stays_and_one_that_has_stopped_goes_at_once()
     {
         var meter = new ConnectionMeter(
-            this, new ConnectionLimits { MessageBytesMax = 1, WaitingBytesInAllMax = 100 }, (_, _) => { });
+            this, new ConnectionLimits { MessageBytesMax = 1, WaitingBytesInAllMax = 100 }, _ => { });
         ConnectionTraffic TrafficOf(int descriptor) => meter.Find(descriptor, exactly: false);
         long nowMs = Environment.TickCount64;
         (TrafficOf(Flooded).BytesSent, TrafficOf(Reading).BytesSent, TrafficOf(Stopped).BytesSent) = (500, 200, 50);

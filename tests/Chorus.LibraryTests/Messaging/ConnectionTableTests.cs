@@ -39,7 +39,7 @@ public sealed class ConnectionTableTests
 
     private ClientConnection Admit(int number)
     {
-        // The routing ids that libzmq makes begin with a zero.
+        // The routing ids that a socket makes begin with a zero.
         byte[] identity = [0, .. BitConverter.GetBytes(number)];
         var traffic = new ConnectionTraffic { IsKnown = true };
         Assert.True(_table.TryGet(identity, traffic, out ClientConnection? connection, out _));

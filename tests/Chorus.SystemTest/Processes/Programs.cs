@@ -30,7 +30,7 @@ internal sealed class Programs(Run run) : IDisposable
 
     public string KeyFolder => Path.Combine(run.Folder, "keys");
 
-    /// <summary>Null where libzmq is missing: scripts/system-test then creates no keyring.</summary>
+    /// <summary>Null where servers cannot encrypt: scripts/system-test then creates no keyring.</summary>
     public Keyring? Keys => KeysOf(Keyring.ClientName);
 
     public Keyring? KeysOf(string name) => Directory.Exists(KeyFolder) ? Keyring.Open(KeyFolder, name) : null;

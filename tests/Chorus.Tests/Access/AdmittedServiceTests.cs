@@ -12,7 +12,7 @@ using Microsoft.Extensions.DependencyInjection;
 namespace Chorus.Tests.Access;
 
 /// <summary>A service that has only its keyring consumes another team's topic, at three replicas.</summary>
-[Trait("Needs", "libzmq")]
+[Trait("Needs", "direct-driver")]
 public sealed class AdmittedServiceTests : IDisposable
 {
     private const int Orders = 10;

@@ -9,7 +9,7 @@ using Chorus.Tests.Log;
 namespace Chorus.Tests.Access;
 
 /// <summary>A keyring closes all ports of a server, and a restart does not open them by accident.</summary>
-[Trait("Needs", "libzmq")]
+[Trait("Needs", "direct-driver")]
 public sealed class ClosedByDefaultTests : IDisposable
 {
     private readonly TemporaryDirectory _folder = new();

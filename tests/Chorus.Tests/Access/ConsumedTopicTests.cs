@@ -9,7 +9,7 @@ namespace Chorus.Tests.Access;
 
 /// <summary>The requests of a writer with <c>-consume</c> that name both its own data and another's topic.</summary>
 [Collection(GuardedServer.Collection)]
-[Trait("Needs", "libzmq")]
+[Trait("Needs", "direct-driver")]
 public sealed class ConsumedTopicTests(GuardedServer server)
 {
     private static readonly Principal Caller = new("a", "writer", ["own/"], hasToken: false, ["theirs/"])

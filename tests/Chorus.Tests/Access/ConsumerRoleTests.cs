@@ -9,7 +9,7 @@ namespace Chorus.Tests.Access;
 
 /// <summary>The rights of the role <c>consumer</c> that depend on what a request contains.</summary>
 [Collection(GuardedServer.Collection)]
-[Trait("Needs", "libzmq")]
+[Trait("Needs", "direct-driver")]
 public sealed class ConsumerRoleTests(GuardedServer server)
 {
     private const string Letters = "{own/t}.c.dead";

@@ -14,7 +14,7 @@ using Google.Protobuf;
 namespace Chorus.Tests.Access;
 
 [Collection(GuardedServer.Collection)]
-[Trait("Needs", "libzmq")]
+[Trait("Needs", "direct-driver")]
 public sealed class GuardedServerTests(GuardedServer server)
 {
     [Theory]
@@ -263,7 +263,7 @@ public sealed class GuardedServerTests(GuardedServer server)
         memcached.Ask($"set auth 0 0 {token.Length}\r\n{token}\r\n", "STORED\r\n");
         using var kafka = new Kafka.KafkaWire(server.KafkaAddress);
         kafka.LogIn(token);
-        // libzmq reports only the first subscriber of a topic unless it is asked for all.
+        // The feed hears only of the first subscriber of a topic, and the revoked one must not be that.
         Subscribe(server["reader"]);
         SocketMonitor[] connections =
         [

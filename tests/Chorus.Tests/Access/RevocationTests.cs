@@ -24,12 +24,12 @@ public sealed class RevocationTests : IDisposable
     public void A_revoked_key_loses_its_connections_until_it_is_trusted_again()
     {
         string alice = KeyOf("alice");
-        int connection = _server.Find(alice)!.Number;
+        TrustedKey connection = _server.Find(alice)!;
         uint digest = _server.Grants.Digest;
 
         Change("revoke", "alice");
         Assert.Null(_server.Find(alice));
-        Assert.Null(_server.Find(connection));
+        Assert.False(connection.IsTrusted);
         Assert.NotEqual(digest, _server.Grants.Digest);
         var restarted = new TrustedKeys(_server.Folder);
         Assert.Empty(restarted.Read());

@@ -5,7 +5,7 @@ using Google.Protobuf;
 namespace Chorus.Tests.Access;
 
 [Collection(GuardedServer.Collection)]
-[Trait("Needs", "libzmq")]
+[Trait("Needs", "direct-driver")]
 public sealed class SessionProofTests(GuardedServer server)
 {
     [Fact]

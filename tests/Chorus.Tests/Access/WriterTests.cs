@@ -10,7 +10,7 @@ using Google.Protobuf;
 namespace Chorus.Tests.Access;
 
 [Collection(GuardedServer.Collection)]
-[Trait("Needs", "libzmq")]
+[Trait("Needs", "direct-driver")]
 public sealed class WriterTests(GuardedServer server)
 {
     [Fact]

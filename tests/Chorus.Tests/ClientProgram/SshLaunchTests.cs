@@ -17,7 +17,7 @@ public sealed class SshLaunchTests : IDisposable
         while [ "$1" != alpha ]; do shift; done
         shift
         printf 'Welcome'
-        PATH=$PWD:$PATH XDG_STATE_HOME=$PWD/state CHORUS_LIBZMQ=unused exec sh -c "$*"
+        PATH=$PWD:$PATH XDG_STATE_HOME=$PWD/state exec sh -c "$*"
         """;
 
     private const string Kvstore = """

@@ -28,15 +28,15 @@ public sealed class FrameworkTests : IDisposable
     [LinuxFact]
     public void A_tool_that_is_installed_is_found() => Assert.Null(TestNeeds.OfMachine.ReasonToSkip(("Needs", "sh")));
 
-    // CI has libzmq, so a forgotten trait would show only on a contributor's machine.
+    // CI runs on Linux, so a forgotten trait would show only on a contributor's machine.
     [Fact]
-    public void The_tests_of_the_guarded_server_declare_that_they_need_libzmq()
+    public void The_tests_of_the_guarded_server_declare_that_they_need_the_built_in_driver()
     {
         Type[] users = [.. typeof(GuardedServer).Assembly.GetTypes()
             .Where(type => Has<CollectionAttribute>(type, GuardedServer.Collection))];
 
         Assert.NotEmpty(users);
-        Assert.All(users, type => Assert.True(Has<TraitAttribute>(type, "Needs", "libzmq")));
+        Assert.All(users, type => Assert.True(Has<TraitAttribute>(type, "Needs", "direct-driver")));
 
         static bool Has<T>(Type type, params object[] arguments) => type.CustomAttributes.Any(attribute =>
             attribute.AttributeType == typeof(T)

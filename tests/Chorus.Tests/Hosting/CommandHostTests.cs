@@ -279,7 +279,10 @@ public sealed class CommandHostTests
         Assert.Equal((0, ""), (code, error));
         (int refused, _, string why) = Run(_ => { }, "-zmq", "netmq");
         Assert.Equal(ExitCodes.Usage, refused);
-        Assert.Contains("'netmq' must be direct, native or managed", why, StringComparison.Ordinal);
+        Assert.Contains("'netmq' must be direct or managed", why, StringComparison.Ordinal);
+        (refused, _, why) = Run(_ => { }, "-zmq", "native");
+        Assert.Equal(ExitCodes.Usage, refused);
+        Assert.Contains("Remove -zmq", why, StringComparison.Ordinal);
     }
 
     private (int Code, string Output, string Error) Run(Action<ParseResult> check, params string[] args)

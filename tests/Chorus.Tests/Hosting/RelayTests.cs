@@ -113,7 +113,7 @@ public sealed class RelayTests : IDisposable
     }
 
     [Fact]
-    [Trait("Needs", "libzmq")]
+    [Trait("Needs", "direct-driver")]
     public async Task A_relay_encrypts_both_hops_and_does_not_lend_its_rights()
     {
         _keys = MakeKeys();
@@ -139,7 +139,7 @@ public sealed class RelayTests : IDisposable
     }
 
     [Fact]
-    [Trait("Needs", "libzmq")]
+    [Trait("Needs", "direct-driver")]
     public async Task A_limited_key_uses_only_its_own_sessions_through_a_relay_that_has_the_next_key_of_the_cluster()
     {
         _keys = MakeKeys();

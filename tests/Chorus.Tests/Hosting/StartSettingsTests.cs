@@ -39,7 +39,6 @@ public sealed class StartSettingsTests
     [InlineData("CHORUS_TLSCERT", "CHORUS_TLS_CERT")]
     [InlineData("CHORUS_PEERS", "CHORUS_PEER")]
     [InlineData("chorus_http", "CHORUS_HTTP")]
-    [InlineData("CHORUS_LIBZQM", "CHORUS_LIBZMQ")]
     public void A_nearly_right_variable_gets_the_right_name(string written, string meant) => Assert.Equal(
         $"the variable {written} has no effect; did you mean {meant}?",
         Assert.Single(MisspeltVariables.Find(Kvstore, [written, "CHORUS_ID", "CHORUS_SERVICE_HOST", "CHORUS_"])));

@@ -47,7 +47,7 @@ public sealed class BannedCallTests
 
     [Fact]
     public void Unsafe_code_stays_in_the_bindings_to_native_libraries_and_in_two_other_files() => Expect(
-        "unsafe belongs in Common/Sockets (libzmq), in files named after a native library (LibC), in Prefetch, "
+        "unsafe belongs in Common/Sockets, in files named after a native library (LibC), in Prefetch, "
             + "whose instruction takes a pointer, and in SampleRing, which handles a signal.",
         @"\bunsafe\b",
         file => !Repository.IsIn(file, "Common/Sockets") && !Path.GetFileName(file).StartsWith("Lib")

@@ -9,7 +9,7 @@ namespace Chorus.Tests.Kafka;
 
 /// <summary>Tokens, roles and prefixes at the Kafka port.</summary>
 [Collection(GuardedServer.Collection)]
-[Trait("Needs", "libzmq")]
+[Trait("Needs", "direct-driver")]
 public sealed class KafkaAccessTests(GuardedServer server)
 {
     [Fact]

@@ -78,20 +78,38 @@ public sealed class DowngradeTests : IDisposable
         Assert.DoesNotContain("secret", Converse(Peers[peer]), StringComparison.Ordinal);
     }
 
-    [Fact]
-    [Trait("Needs", "libzmq")]
-    public void Libzmq_does_not_send_a_message_to_an_older_protocol()
+    [LinuxTheory]
+    [MemberData(nameof(PeerNames))]
+    public void The_built_in_driver_neither_sends_nor_receives_a_message(string peer)
     {
-        using var context = new ZmqContext(ZmqLibrary.Native, _keys);
+        using var context = new ZmqContext(ZmqLibrary.Direct, _keys);
         using var dealer = new DealerSocket(context);
+        using var message = new ZmqMessage();
         dealer.Connect(Address);
         Assert.True(dealer.TrySendFrame("secret"u8));
 
-        Assert.DoesNotContain("secret", Converse(Peers["ZMTP 2.0"]), StringComparison.Ordinal);
+        Assert.DoesNotContain("secret", Converse(Peers[peer]), StringComparison.Ordinal);
+        Assert.DoesNotContain("secret", Converse(Peers[peer]), StringComparison.Ordinal);
+        Assert.False(dealer.TryReceiveFrame(message));
+    }
+
+    [LinuxTheory]
+    [MemberData(nameof(PeerNames))]
+    public void A_server_neither_sends_nor_receives_a_message(string peer)
+    {
+        using var context = new ZmqContext(ZmqLibrary.Direct, _keys);
+        using var dealer = new DealerSocket(context);
+        using var message = new ZmqMessage();
+        Endpoint address = dealer.Bind(new Endpoint(Endpoint.Loopback, 0));
+        using var caller = new TcpClient(address.Host, address.Port);
+
+        Assert.Equal(64, Converse(Peers[peer], caller.Client).Length);
+        Assert.False(dealer.TrySendFrame("secret"u8));
+        Assert.False(dealer.TryReceiveFrame(message));
     }
 
     [Fact]
-    [Trait("Needs", "libzmq")]
+    [Trait("Needs", "direct-driver")]
     public void NetMQ_checks_the_peer_that_replaces_a_server_and_then_returns_to_the_server()
     {
         using var context = new ZmqContext(ZmqLibrary.Managed, _keys);
@@ -145,7 +163,7 @@ public sealed class DowngradeTests : IDisposable
     // Starts a real server, and exchanges a message with it that is larger than all buffers on the way.
     private void EchoOnce(DealerSocket dealer, Endpoint address)
     {
-        using var context = new ZmqContext(ZmqLibrary.Native, _keys);
+        using var context = new ZmqContext(ZmqLibrary.Direct, _keys);
         using var router = new RouterSocket(context);
         using var message = new ZmqMessage();
         router.Options.ReceiveTimeoutMs = dealer.Options.ReceiveTimeoutMs = Waiting.PatienceMs;
@@ -174,6 +192,11 @@ public sealed class DowngradeTests : IDisposable
         port ??= _port;
         Waiting.Until(port.Pending, "the socket connects");
         using Socket caller = port.AcceptSocket();
+        return Converse(script, caller);
+    }
+
+    private static string Converse(byte[] script, Socket caller)
+    {
         caller.ReceiveTimeout = Waiting.PatienceMs;
         caller.Send(script, SocketFlags.None, out _);
         var buffer = new byte[4096];

@@ -13,7 +13,7 @@ using Chorus.Tests.Log;
 namespace Chorus.Tests.Keys;
 
 /// <summary>Each mistake with a keyring is named, on each driver that can make it.</summary>
-[Trait("Needs", "libzmq")]
+[Trait("Needs", "direct-driver")]
 public sealed class KeyDiagnosisTests : IDisposable
 {
     private readonly TemporaryDirectory _folder = new();
@@ -31,7 +31,7 @@ public sealed class KeyDiagnosisTests : IDisposable
         _keys.Make("stranger");
         _others = new KeyFolder(Path.Combine(_folder.Path, "others"));
         _others.Make("a", KeyRole.Member);
-        _encrypted = new ZmqContext(ZmqLibrary.Native, _keys.Open("a"));
+        _encrypted = new ZmqContext(ZmqLibrary.Direct, _keys.Open("a"));
         _encryptedPort = new ZmqClientTransport(_encrypted, new Endpoint(Endpoint.Loopback, 0));
         _plainPort = new ZmqClientTransport(_plain, new Endpoint(Endpoint.Loopback, 0));
     }
@@ -44,13 +44,12 @@ public sealed class KeyDiagnosisTests : IDisposable
 
     [Theory]
     [InlineData(ZmqLibrary.Direct, "forgotten", "requires a CURVE key")]
-    [InlineData(ZmqLibrary.Native, "forgotten", "requires a CURVE key")]
     [InlineData(ZmqLibrary.Managed, "forgotten", "requires a CURVE key")]
-    [InlineData(ZmqLibrary.Native, "needless", "uses no CURVE keys")]
+    [InlineData(ZmqLibrary.Direct, "needless", "uses no CURVE keys")]
     [InlineData(ZmqLibrary.Managed, "needless", "uses no CURVE keys")]
-    [InlineData(ZmqLibrary.Native, "foreign", "its CURVE key differs")]
+    [InlineData(ZmqLibrary.Direct, "foreign", "its CURVE key differs")]
     [InlineData(ZmqLibrary.Managed, "foreign", "its CURVE key differs")]
-    [InlineData(ZmqLibrary.Native, "untrusted", "does not trust the CURVE key of stranger")]
+    [InlineData(ZmqLibrary.Direct, "untrusted", "does not trust the CURVE key of stranger")]
     [InlineData(ZmqLibrary.Managed, "untrusted", "does not trust the CURVE key of stranger")]
     internal void A_fetch_names_the_keyring(ZmqLibrary library, string mistake, string expected)
     {
@@ -61,8 +60,7 @@ public sealed class KeyDiagnosisTests : IDisposable
             "foreign" => _others.Open("a"),
             _ => _keys.Open("stranger"),
         };
-        bool isDriverHere = library != ZmqLibrary.Direct || OperatingSystem.IsLinux();
-        using var context = new ZmqContext(isDriverHere ? library : ZmqLibrary.Native, keys);
+        using var context = new ZmqContext(library, keys);
         using var pump = new Pump(context, new SystemClock(), CancellationToken.None);
         string address = (mistake == "needless" ? _plainPort : _encryptedPort).LocalEndpoint.ToString();
         ChorusException error = Assert.Throws<ChorusException>(

@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace Chorus.Tests.Keys;
 
 /// <summary>A client follows the rotation of CURVE keys on each driver that has them.</summary>
-[Trait("Needs", "libzmq")]
+[Trait("Needs", "direct-driver")]
 public sealed class KeyRotationTests : IDisposable
 {
     private readonly TemporaryDirectory _folder = new();
@@ -13,9 +13,9 @@ public sealed class KeyRotationTests : IDisposable
     public void Dispose() => _folder.Dispose();
 
     [Theory]
-    [InlineData(ZmqLibrary.Native, "server")]
+    [InlineData(ZmqLibrary.Direct, "server")]
     [InlineData(ZmqLibrary.Managed, "server")]
-    [InlineData(ZmqLibrary.Native, "client")]
+    [InlineData(ZmqLibrary.Direct, "client")]
     [InlineData(ZmqLibrary.Managed, "client")]
     internal void A_client_whose_first_handshake_fails_tries_the_other_key(ZmqLibrary library, string rotated)
     {
@@ -25,7 +25,7 @@ public sealed class KeyRotationTests : IDisposable
         Keyring own = keys.Open("client");
         if (rotated == "client")
             keys.Make("client", KeyRole.Client);
-        using var serverContext = new ZmqContext(ZmqLibrary.Native, keys.Open("a"));
+        using var serverContext = new ZmqContext(ZmqLibrary.Direct, keys.Open("a"));
         using var server = new ZmqClientTransport(serverContext, new Endpoint(Endpoint.Loopback, 0));
         if (rotated == "server")
         {

@@ -9,7 +9,7 @@ using Microsoft.Extensions.DependencyInjection;
 namespace Chorus.Tests.Keys;
 
 /// <summary>A cluster of one node with keys, and those who want in.</summary>
-[Trait("Needs", "libzmq")]
+[Trait("Needs", "direct-driver")]
 public sealed class KeyedClusterTests : IDisposable
 {
     private readonly TemporaryDirectory _folder = new();

@@ -4,7 +4,7 @@ using Chorus.Tests.Log;
 
 namespace Chorus.Tests.Keys;
 
-[Trait("Needs", "libzmq")]
+[Trait("Needs", "direct-driver")]
 public sealed class KeyedNameTests
 {
     [Fact]

@@ -14,7 +14,7 @@ using Chorus.Tests.Subscriptions;
 namespace Chorus.Tests.LoggerProgram;
 
 /// <summary>One Logger process records two clusters whose keyrings have callers of the same names.</summary>
-[Trait("Needs", "libzmq")]
+[Trait("Needs", "direct-driver")]
 public sealed class EncryptedClustersTests : IDisposable
 {
     private const string Messages = "topic/inbox/messages";

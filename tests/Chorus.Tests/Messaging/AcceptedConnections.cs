@@ -23,8 +23,6 @@ internal static class AcceptedConnections
                 && Option(descriptor, SocketLevel, IsListeningOption) == 0),
     ];
 
-    public static long UnreadAt(int port) => At(port).Sum(TcpConnection.Unread);
-
     /// <summary>Whether keepalive and the user timeout both end a dead connection at the port in this time.</summary>
     public static bool EndAfter(int port, int seconds) => At(port) is [_, ..] all && all.All(descriptor =>
         Option(descriptor, SocketLevel, 9) == 1 && Option(descriptor, TcpLevel, 18) == seconds * 1_000

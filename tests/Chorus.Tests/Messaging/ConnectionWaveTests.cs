@@ -13,7 +13,7 @@ namespace Chorus.Tests.Messaging;
 
 /// <summary>Thousands of callers connect to the leader of an encrypted cluster at once.</summary>
 [Collection(nameof(MeasuringAlone))]
-[Trait("Needs", "libzmq")]
+[Trait("Needs", "direct-driver")]
 [Trait("Run", "long")]
 public sealed class ConnectionWaveTests : IDisposable
 {

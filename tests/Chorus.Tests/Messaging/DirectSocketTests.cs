@@ -5,21 +5,36 @@ using System.Net.NetworkInformation;
 using System.Net.Sockets;
 using System.Text;
 using Chorus.Common.Messaging;
+using Chorus.Tests.Curve;
 
 namespace Chorus.Tests.Messaging;
 
-/// <summary>Sockets that speak ZeroMQ without a library: among themselves, and with libzmq's and NetMQ's.</summary>
-public sealed class DirectSocketTests : IDisposable
+public sealed class PlainDirectSocketTests() : DirectSocketTests(hasKeys: false);
+
+public sealed class EncryptedDirectSocketTests() : DirectSocketTests(hasKeys: true);
+
+/// <summary>Sockets that speak ZeroMQ without a library: among themselves, and with NetMQ's.</summary>
+[Trait("Needs", "direct-driver")]
+public abstract class DirectSocketTests : IDisposable
 {
     private static readonly Endpoint AnyPort = new(Endpoint.Loopback, 0);
 
-    private readonly ZmqContext _context = new(ZmqLibrary.Direct);
+    private readonly SocketKeys? _keys;
+    private readonly ZmqContext _context;
     private readonly ZmqMessage _message = new();
+
+    private protected DirectSocketTests(bool hasKeys)
+    {
+        _keys = hasKeys ? new SocketKeys() : null;
+        _context = new ZmqContext(ZmqLibrary.Direct, _keys?.Keyring);
+    }
 
     public void Dispose()
     {
         _message.Dispose();
         _context.Dispose();
+        _keys?.Dispose();
+        GC.SuppressFinalize(this);
     }
 
     [Theory]
@@ -27,15 +42,12 @@ public sealed class DirectSocketTests : IDisposable
     [InlineData(ZmqLibrary.Managed)]
     internal void Every_kind_of_socket_speaks_with_its_counterpart(ZmqLibrary other)
     {
-        using ZmqContext context = new(other);
+        using ZmqContext context = new(other, _keys?.Keyring);
         Speaks(_context, context);
-        Speaks(context, _context);
+        // With keys, NetMQ is only a client.
+        if (_keys is null)
+            Speaks(context, _context);
     }
-
-    [Fact]
-    [Trait("Needs", "libzmq")]
-    public void Every_kind_of_socket_speaks_with_that_of_libzmq() =>
-        Every_kind_of_socket_speaks_with_its_counterpart(ZmqLibrary.Native);
 
     [Theory]
     [InlineData(ZmqLibrary.Direct)]
@@ -69,7 +81,7 @@ public sealed class DirectSocketTests : IDisposable
 
     private bool OutlastsBusyOwner(ZmqLibrary other, int patienceMs)
     {
-        using ZmqContext context = new(other);
+        using ZmqContext context = new(other, _keys?.Keyring);
         using RouterSocket router = new(_context);
         using DealerSocket dealer = new(context);
         using SocketMonitor monitor = new(dealer);
@@ -117,7 +129,7 @@ public sealed class DirectSocketTests : IDisposable
         dealer.Options.HeartbeatIntervalMs = 20;
         dealer.Options.HeartbeatTimeoutMs = 50;
         Endpoint endpoint = dealer.Bind(AnyPort);
-        using RawSubscriber silent = new(endpoint, type: "DEALER");
+        using var silent = ScriptedConnection.Introduce(endpoint, _keys);
         SocketEvent happened = default;
         Waiting.Until(
             () => monitor.TryReceive(out happened) && happened.Kind == SocketEventKind.Disconnected, "the end");
@@ -204,7 +216,7 @@ public sealed class DirectSocketTests : IDisposable
         using RouterSocket router = new(_context);
         using SocketMonitor monitor = new(router);
         Endpoint endpoint = router.Bind(AnyPort);
-        using (RawSubscriber brief = new(endpoint, type: "DEALER"))
+        using (var brief = ScriptedConnection.Introduce(endpoint, _keys))
         {
             for (int i = 0; i < 100; i++)
                 brief.SendMessage([(byte)i], new byte[1_000]);
@@ -236,10 +248,8 @@ public sealed class DirectSocketTests : IDisposable
         Waiting.Poll(() => !IsConnectedTo(listener), "the reset");
         Assert.True(dealer.SendFrame("kept"u8));
         Assert.True(dealer.ReceiveFrame(_message));
-        using TcpClient second = Greet(listener);
-        byte[] frame = new byte[6];
-        second.GetStream().ReadExactly(frame);
-        Assert.Equal([0, 4, .. "kept"u8], frame);
+        using ScriptedConnection second = ScriptedConnection.Accept(listener, _keys).Introduce();
+        Assert.Equal("kept"u8.ToArray(), second.Receive(flags: 0));
     }
 
     [Fact]
@@ -286,16 +296,15 @@ public sealed class DirectSocketTests : IDisposable
         Random random = new(1);
         for (int i = 0; i < 200; i++)
         {
-            using TcpClient stranger = new();
-            stranger.Connect(endpoints[i % 2].Host, endpoints[i % 2].Port);
             byte[] noise = new byte[random.Next(400)];
             random.NextBytes(noise);
-            // Some of it is a greeting, and some of that has a beginning that is one.
-            if (i % 3 > 0)
-                FrameFormat.Greeting[..Math.Min(noise.Length, FrameFormat.GreetingBytes)].CopyTo(noise);
-            if (i % 3 > 1 && noise.Length > 100)
-                FrameFormat.WriteReady(noise.AsSpan(64), i % 2 == 0 ? "DEALER"u8 : "SUB"u8, default);
-            stranger.GetStream().Write(noise);
+            // Some of it follows a greeting, and some of that a handshake.
+            using var stranger = ScriptedConnection.Connect(endpoints[i % 2], _keys, i % 2 == 0 ? "DEALER" : "SUB");
+            if (i % 3 == 1)
+                stranger.Greet();
+            if (i % 3 == 2)
+                stranger.Introduce();
+            stranger.Write(noise);
         }
 
         using DealerSocket dealer = new(_context);
@@ -311,20 +320,22 @@ public sealed class DirectSocketTests : IDisposable
     [Fact]
     public void Answers_to_pings_do_not_pile_up_for_who_reads_none()
     {
-        const int PongBytes = 23;
+        byte[] context = [.. "sixteen bytes..."u8];
+        int pongBytes = _keys is null ? 23 : 56;
         // The kernel takes the first answers, so there must be more than its largest send buffer holds.
         long kernelBytes = long.Parse(File.ReadAllText("/proc/sys/net/ipv4/tcp_wmem").Split('\t')[2]);
-        int pings = (int)((kernelBytes + (2 << 20)) / PongBytes);
+        int pings = (int)((kernelBytes + (2 << 20)) / pongBytes);
         using RouterSocket router = new(_context);
         router.Options.ReceiveTimeoutMs = Waiting.PatienceMs;
-        using RawSubscriber asker = new(router.Bind(AnyPort), type: "DEALER");
+        using var asker = ScriptedConnection.Introduce(router.Bind(AnyPort), _keys);
         Assert.Equal(1, AnswersTo(1));
         Assert.InRange(AnswersTo(pings), 100, pings - 1);
 
         int AnswersTo(int count)
         {
             router.Options.SendHighWatermark = 100;
-            asker.SendPings(count);
+            byte[] ping = ScriptedPeer.Command("PING", [0, 0, .. context]);
+            asker.Write([.. Enumerable.Range(0, count).SelectMany(_ => asker.Frame(ping, ScriptedConnection.Command))]);
 
             // The pings may all still be in the kernel. The asker must not read before the router has seen the last.
             asker.SendMessage([1]);
@@ -334,18 +345,21 @@ public sealed class DirectSocketTests : IDisposable
             router.Options.SendHighWatermark = int.MaxValue;
             Assert.True(router.SendFrame(identity, more: true));
             Assert.True(router.SendFrame("behind the last answer"u8));
-            return asker.CountPongsUntilMessage();
+            int pongs = 0;
+            for (; asker.Receive() is (ScriptedConnection.Command, var pong); pongs++)
+                Assert.Equal(ScriptedPeer.Command("PONG", context), pong);
+            return pongs;
         }
     }
 
     [Fact]
     public void A_poller_waits_for_sockets_of_several_kinds_at_once()
     {
-        using ZmqContext context = new(ZmqLibrary.Managed);
+        using ZmqContext context = new(ZmqLibrary.Managed, keys: null);
         using RouterSocket own = new(_context);
         using RouterSocket managed = new(context);
         using DealerSocket dealer = new(_context);
-        using DealerSocket other = new(_context);
+        using DealerSocket other = new(context);
         using Wakeup wakeup = new();
         Poller poller = new();
         poller.Add(wakeup);
@@ -366,15 +380,12 @@ public sealed class DirectSocketTests : IDisposable
     }
 
     // So much that the socket reads no further, and does not come to the end.
-    private static bool TrySayMuchAndGo(TcpListener listener, DealerSocket to)
+    private bool TrySayMuchAndGo(TcpListener listener, DealerSocket to)
     {
-        using TcpClient client = Greet(listener);
-        byte[] header = new byte[FrameFormat.HeaderBytesMax];
-        FrameFormat.WriteHeader(header, 0, 300_000);
-        byte[] much = [.. header, .. new byte[300_000]];
+        using ScriptedConnection client = ScriptedConnection.Accept(listener, _keys).Introduce();
         try
         {
-            client.GetStream().Write(much);
+            client.SendMessage(new byte[300_000]);
         }
         catch (IOException)
         {
@@ -382,7 +393,7 @@ public sealed class DirectSocketTests : IDisposable
         }
 
         Waiting.Until(() => to.HasMessage() || listener.Pending(), "a message, or another connection");
-        client.LingerState = new LingerOption(true, 0);
+        client.Reset();
         return to.HasMessage();
     }
 
@@ -390,21 +401,6 @@ public sealed class DirectSocketTests : IDisposable
         IPGlobalProperties.GetIPGlobalProperties().GetActiveTcpConnections()
             .Where(connection => connection.RemoteEndPoint.Equals(listener.LocalEndpoint))
             .Any(connection => connection.State is TcpState.Established or TcpState.CloseWait);
-
-    // A ROUTER by hand.
-    private static TcpClient Greet(TcpListener listener)
-    {
-        TcpClient client = listener.AcceptTcpClient();
-        NetworkStream stream = client.GetStream();
-        stream.ReadTimeout = Waiting.PatienceMs;
-        byte[] ready = new byte[100];
-        int length = FrameFormat.WriteReady(ready, "ROUTER"u8, default);
-        stream.Write([.. FrameFormat.Greeting, .. ready.AsSpan(0, length)]);
-        stream.ReadExactly(new byte[FrameFormat.GreetingBytes]);
-        stream.ReadExactly(ready, 0, 2);
-        stream.ReadExactly(new byte[ready[1]]);
-        return client;
-    }
 
     private bool Hears(ZmqSocket socket, string text)
     {

@@ -51,7 +51,7 @@ public sealed class FeedSocketTests : IDisposable
         _inlet.Follow(Address, FeedInterest.Heartbeats);
         Waiting.Until(() => Publishes("hb"), "a heartbeat");
         _inlet.Follow(Address, FeedInterest.Everything);
-        // libzmq obeys a subscription before it hands it out.
+        // The socket obeys a subscription before it hands it out.
         Waiting.Until(() => Publishes("log") && _subscriptions.WantsLog, "a batch");
         _inlet.Follow(Address, FeedInterest.Heartbeats);
         Waiting.Until(() => !Publishes("log") && !_subscriptions.WantsLog, "the batches to end");
@@ -92,8 +92,7 @@ public sealed class FeedSocketTests : IDisposable
         stranger.Unsubscribe("log");
         stranger.Subscribe("the end");
         Waiting.Until(() => Publishes("log") && _lastTopic == "the end", "all of it to be looked at");
-        // NetMQ hands out the empty message, too.
-        Assert.Equal(ZeroMq.Library == ZmqLibrary.Native ? 4 : 5, _outlet.GarbageTotal);
+        Assert.Equal(5, _outlet.GarbageTotal);
         // Who takes back what somebody else subscribed to takes nothing from him.
         Assert.True(_subscriptions.WantsLog);
         stranger.SendMessage(new byte[100_000]);
@@ -116,7 +115,6 @@ public sealed class FeedSocketTests : IDisposable
             RawSubscriber? greedy = null;
             Waiting.Until(() => Drain() >= 0 && RawSubscriber.TryConnect(_outlet.LocalEndpoint, out greedy), "a port");
             string tail = new('x', 900);
-            // libzmq keeps a node for every byte: unbounded, these would be 50 MB in each round.
             Waiting.Until(() => Subscribes(greedy!, tail) && _outlet.ResetsTotal > resets, "the limit");
             greedy!.Dispose();
             Waiting.Until(() => Publishes("log") && _subscriptions.WantsLog, "the follower to be back");

@@ -8,7 +8,7 @@ using Chorus.Tests.Hosting;
 namespace Chorus.Tests.Messaging;
 
 /// <summary>What strangers, and careless clients, can make a listening socket keep, say and answer.</summary>
-[Trait("Needs", "libzmq")]
+[Trait("Needs", "direct-driver")]
 public sealed class ListeningSocketTests : IDisposable
 {
     private static readonly Endpoint AnyPort = new(Endpoint.Loopback, 0);
@@ -137,7 +137,7 @@ public sealed class ListeningSocketTests : IDisposable
         using ZmqClientTransport transport = new(_context, AnyPort, options: options);
         using DealerSocket dealer = new(_context);
         dealer.Connect(transport.LocalEndpoint);
-        // A message that is found by waiting is handed out by libzmq in another way than one that is found by asking.
+        // A message that is found by waiting may be handed out in another way than one that is found by asking.
         Poller poller = new();
         poller.Add(transport.Socket);
         byte[] frame = new byte[10_000];

@@ -16,7 +16,7 @@ public sealed class LocalLinkTests : IDisposable
     private ZmqClientTransport _server = null!;
 
     [Fact]
-    [Trait("Needs", "libzmq")]
+    [Trait("Needs", "direct-driver")]
     public void A_client_has_the_role_of_its_own_key_and_none_without_a_trusted_one()
     {
         KeyFolder keys = ListenWithKeys();
@@ -34,7 +34,7 @@ public sealed class LocalLinkTests : IDisposable
     }
 
     [Fact]
-    [Trait("Needs", "libzmq")]
+    [Trait("Needs", "direct-driver")]
     public void A_revoked_key_gets_no_request_served_and_no_response_until_it_is_replaced()
     {
         KeyFolder keys = ListenWithKeys();

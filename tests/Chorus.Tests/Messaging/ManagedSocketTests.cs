@@ -107,13 +107,12 @@ public sealed class ManagedSocketTests : IDisposable
     {
         using XPublisherSocket publisher = new(_context);
         ZmqException refused = Assert.Throws<ZmqException>(() => publisher.Options.XPublisherNoDrop = true);
-        Assert.Contains("libzmq5", refused.Message);
+        Assert.Contains("NetMQ has no socket option", refused.Message);
     }
 
     [Fact]
     public void Both_libraries_understand_each_other()
     {
-        // Where libzmq is not installed, NetMQ stands in for it.
         using ZmqContext usual = new();
         using RouterSocket router = new(usual);
         using DealerSocket dealer = new(_context);

@@ -6,15 +6,13 @@ using Chorus.Common.Messaging;
 namespace Chorus.Tests.Messaging;
 
 /// <summary>
-/// A subscriber, or another socket, that speaks ZMTP 3.0 by hand, so that it can send what libzmq never would.
+/// A subscriber, or another socket, that speaks ZMTP 3.0 by hand, so that it can send what a library never would.
 /// </summary>
 internal sealed class RawSubscriber : IDisposable
 {
     private const byte More = 1;
     private const byte Long = 2;
     private const byte Command = 4;
-
-    private static readonly byte[] PingContext = [.. "sixteen bytes..."u8];
 
     private readonly TcpClient _tcp = new();
     private readonly NetworkStream _stream;
@@ -54,9 +52,6 @@ internal sealed class RawSubscriber : IDisposable
             }
         }
     }
-
-    /// <summary>Whether the kernel at the other end has acknowledged all that was sent.</summary>
-    public bool HasDeliveredAll => TcpConnection.Unacknowledged((int)_tcp.Client.Handle) == 0;
 
     public static bool TryConnect(Endpoint publisher, out RawSubscriber? subscriber)
     {
@@ -112,42 +107,6 @@ internal sealed class RawSubscriber : IDisposable
         }
     }
 
-    /// <summary>Sends pings with the longest context that is sent back, and does not read the answers.</summary>
-    public void SendPings(int count)
-    {
-        byte[] ping = [Command, 23, 4, .. "PING"u8, 0, 0, .. PingContext];
-        byte[] pings = new byte[count * ping.Length];
-        for (int i = 0; i < pings.Length; i += ping.Length)
-            ping.CopyTo(pings, i);
-        // The other end works through them slowly on a busy machine.
-        _stream.ReadTimeout = _stream.WriteTimeout = Waiting.PatienceMs;
-        _stream.Write(pings);
-    }
-
-    /// <summary>Reads and checks the answers to <see cref="SendPings"/>, up to and with the next message.</summary>
-    public int CountPongsUntilMessage()
-    {
-        byte[] pong = [4, .. "PONG"u8, .. PingContext];
-        for (int count = 0; ; count++)
-        {
-            int flags = _stream.ReadByte();
-            byte[] frame = new byte[_stream.ReadByte()];
-            _stream.ReadExactly(frame);
-            if (flags != Command)
-                return count;
-            Assert.Equal(pong, frame);
-        }
-    }
-
-    public void SendRaw(ReadOnlySpan<byte> frames)
-    {
-        _tcp.NoDelay = true;
-        _stream.Write(frames);
-    }
-
-    /// <summary>Ends the connection as a killed process with unread input does.</summary>
-    public void Reset() => _tcp.Client.Close(timeout: 0);
-
     /// <summary>Reads a frame, and tells whether it is a command such as PING.</summary>
     public bool ReadsCommand()
     {
@@ -156,9 +115,6 @@ internal sealed class RawSubscriber : IDisposable
         _stream.ReadExactly(new byte[_stream.ReadByte()]);
         return (flags & Command) != 0;
     }
-
-    /// <summary>Reads a message of one frame with up to 255 bytes.</summary>
-    public byte[] ReadShortMessage() => ReadFrame(0);
 
     public void Dispose() => _tcp.Dispose();
 

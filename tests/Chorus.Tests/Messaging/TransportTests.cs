@@ -111,7 +111,7 @@ public sealed class TransportTests : IDisposable
     }
 
     [Fact]
-    public void An_address_that_libzmq_refuses_loses_its_messages_and_nothing_else()
+    public void An_address_that_the_driver_refuses_loses_its_messages_and_nothing_else()
     {
         using ZmqPeerTransport transport = new(_context, AnyPort);
         transport.Send("-:1", [1], default);
@@ -252,7 +252,6 @@ public sealed class TransportTests : IDisposable
         Waiting.Until(() => TryTake(peers, out _), "the honest peer's message");
     }
 
-    // Without SocketOptions.RefuseOldVersions libzmq ends the process within a few dozen rounds of this.
     [Fact]
     public void Closing_while_strangers_send_noise_does_not_end_the_process()
     {

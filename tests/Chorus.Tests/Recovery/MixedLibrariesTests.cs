@@ -10,9 +10,8 @@ namespace Chorus.Tests.Recovery;
 /// <summary>Replicas that speak ZeroMQ by different libraries.</summary>
 public sealed class MixedLibrariesTests : IDisposable
 {
-    // Where libzmq is not installed, the second one is like the third.
     private static readonly (string, string)[] Kinds =
-        [(ZeroMq.Variable, "managed"), (ZeroMq.Variable, HasLibzmq() ? "native" : ""), (ZeroMq.Variable, "")];
+        [(ZeroMq.Variable, "managed"), (ZeroMq.Variable, ""), (ZeroMq.Variable, "")];
 
     private readonly TemporaryDirectory _folder = new();
     private readonly ReplicaProcess[] _replicas;
@@ -67,19 +66,6 @@ public sealed class MixedLibrariesTests : IDisposable
             ClientResult read = await store.GetAsync(Key(i));
             Assert.True(read.IsSuccess, read.Message);
             Assert.Equal(Key(i), read.Payload.ToArray());
-        }
-    }
-
-    private static bool HasLibzmq()
-    {
-        try
-        {
-            using ZmqContext context = new(ZmqLibrary.Native);
-            return true;
-        }
-        catch (LibzmqMissingException)
-        {
-            return false;
         }
     }
 

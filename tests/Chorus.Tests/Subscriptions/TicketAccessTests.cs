@@ -12,7 +12,7 @@ namespace Chorus.Tests.Subscriptions;
 
 /// <summary>What a ticket opens at a server with <c>-auth</c>, and what it does not.</summary>
 [Collection(GuardedServer.Collection)]
-[Trait("Needs", "libzmq")]
+[Trait("Needs", "direct-driver")]
 public sealed class TicketAccessTests(GuardedServer server) : IAsyncLifetime
 {
     private readonly TestSigner _signer = new($"s{Guid.NewGuid():N}");

@@ -8,7 +8,7 @@ using Chorus.Tests.Log;
 namespace Chorus.Tests.Subscriptions;
 
 /// <summary>Who reads, at a replica, the trimmed messages that its Logger has.</summary>
-[Trait("Needs", "libzmq")]
+[Trait("Needs", "direct-driver")]
 public sealed class TrimmedTicketTests
 {
     [Theory]

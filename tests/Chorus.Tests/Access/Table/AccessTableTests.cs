@@ -7,7 +7,7 @@ namespace Chorus.Tests.Access;
 /// new request, command, route, memcached command or Kafka request needs a row.
 /// </summary>
 /// <remarks>The server is this class's own, because a Logger changes what other tests would see.</remarks>
-[Trait("Needs", "libzmq")]
+[Trait("Needs", "direct-driver")]
 public sealed class AccessTableTests(GuardedServer server) : IClassFixture<GuardedServer>
 {
     private const string Own = "own/k";

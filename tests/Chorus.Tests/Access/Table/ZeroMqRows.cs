@@ -21,9 +21,9 @@ internal static class ZeroMqRows
     public static AccessRow[] OfReplica =>
     [
         .. OfBoth,
-        Port(ZapDomain.Clients, Trusted, Scope.None, ports => ports.Client),
-        Port(ZapDomain.Joins, Nodes, Scope.All, ports => ports.Join),
-        Port(ZapDomain.Peers, Members, Scope.All, ports => ports.Peer),
+        Port(PortKind.Clients, Trusted, Scope.None, ports => ports.Client),
+        Port(PortKind.Joins, Nodes, Scope.All, ports => ports.Join),
+        Port(PortKind.Peers, Members, Scope.All, ports => ports.Peer),
 
         Request("status", Trusted, Scope.None, _ => new() { Status = new() }),
         Request("read", Readers, Scope.Key, key => new() { Read = Bytes(Operation.Get, key) }),
@@ -90,7 +90,7 @@ internal static class ZeroMqRows
 
     public static string[] OperationsOfReplica =>
     [
-        .. Enum.GetValues<ZapDomain>().Select(port => $"port {port}"),
+        .. Enum.GetValues<PortKind>().Select(port => $"port {port}"),
         .. Common.Protocol.Request.Descriptor.Oneofs.SelectMany(oneof => oneof.Fields)
             .Select(body => $"request {body.Name}"),
         .. Enum.GetValues<Operation>().Select(operation => $"command {operation}"),
@@ -105,8 +105,8 @@ internal static class ZeroMqRows
 
     private static AccessRow[] OfBoth =>
     [
-        Port(ZapDomain.Transfer, Trusted, Scope.None, ports => ports.Transfer),
-        Port(ZapDomain.Log, Readers, Scope.All, ports => ports.Feed),
+        Port(PortKind.Transfer, Trusted, Scope.None, ports => ports.Transfer),
+        Port(PortKind.Log, Readers, Scope.All, ports => ports.Feed),
         Transfer(TransferMessageType.Describe, Trusted, Scope.None),
         Transfer(TransferMessageType.Open, Readers, Scope.All),
         Transfer(TransferMessageType.Credit, Readers, Scope.All),
@@ -119,9 +119,9 @@ internal static class ZeroMqRows
     public static bool IsDenial(string message) => message.Contains("the CURVE key of")
         || message.Contains("the token of") || message.Contains("only the members");
 
-    private static AccessRow Port(ZapDomain port, string roles, Scope scope, Func<GuardedPorts, string> address) => new(
+    private static AccessRow Port(PortKind port, string roles, Scope scope, Func<GuardedPorts, string> address) => new(
         $"port {port}", roles, scope,
-        attempt => Task.FromResult(attempt.User.CanConnect(address(attempt.Ports), port == ZapDomain.Log)));
+        attempt => Task.FromResult(attempt.User.CanConnect(address(attempt.Ports), port == PortKind.Log)));
 
     private static AccessRow Request(string name, string roles, Scope scope, Func<ByteString, Request> request) =>
         Asked($"request {name}", roles, scope, attempt => request(KeyOf(attempt)));
