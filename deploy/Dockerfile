@@ -1,7 +1,7 @@
 # All programs of Chorus in one image: docker build -f deploy/Dockerfile -t chorus .
 FROM mcr.microsoft.com/dotnet/sdk:11.0 AS build
 ENV DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1 DOTNET_CLI_WORKLOAD_UPDATE_NOTIFY_DISABLE=true
-RUN apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev
+RUN apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev libsodium-dev
 WORKDIR /source
 COPY . .
 RUN scripts/build --native
@@ -9,7 +9,7 @@ RUN scripts/build --native
 # The system of the first image, with OpenSSL and without .NET.
 FROM mcr.microsoft.com/dotnet/runtime-deps:11.0
 # Timers need tzdata for their time zones.
-RUN apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends curl libzmq5 tzdata \
+RUN apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends curl tzdata \
  && rm -rf /var/lib/apt/lists/* && install -d -o 1654 -g 1654 /data
 COPY --from=build /source/bin /source/LICENSE /source/NOTICE.md /chorus/
 # Without diagnostics, the programs write nothing outside /data: the root file system may be read-only.

@@ -23,7 +23,7 @@ jobs:
       - name: Install the build tools
         run: |
           apt-get update
-          DEBIAN_FRONTEND=noninteractive apt-get install -y ca-certificates curl gcc gh git libc6-dev libicu70 python3-pip unzip zip
+          DEBIAN_FRONTEND=noninteractive apt-get install -y ca-certificates curl gcc gh git libc6-dev libicu70 libsodium-dev python3-pip unzip zip
           # With Ubuntu's setuptools, which cannot read pyproject.toml, the wheel would be empty.
           python3 -m pip install --upgrade pip setuptools wheel
           git config --global --add safe.directory "$GITHUB_WORKSPACE"

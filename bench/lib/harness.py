@@ -98,6 +98,11 @@ class Cluster:
     def cpu(self):
         return sum(cpu(p.pid) for p in self.procs)
 
+    def thread_cpu(self) -> dict[str, float]:
+        """The same for each thread of the running processes."""
+        return {thread: cpu(f"{process.pid}/task/{thread}")
+                for process in self.procs if process.poll() is None for thread in os.listdir(f"/proc/{process.pid}/task")}
+
     def exact_cpu(self) -> float:
         return sum(exact_cpu(process.pid) for process in self.procs)
 

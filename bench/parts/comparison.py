@@ -57,7 +57,7 @@ SETUPS = {
             Load("chorus-loadgen-each", connection_each=True),
             Load("chorus-each", own_client=True, connection_each=True)]),
     "chorus-keys": Setup(
-        "Chorus, encrypted", "CURVE keys for clients and replicas, over libzmq", "loadgen",
+        "Chorus, encrypted", "CURVE keys for clients and replicas", "loadgen",
         partial(peers.Chorus, encrypted=True), [Load("chorus-keys", own_client=True)], warm_s=6, start_s=7),
     "etcd": Setup("etcd", "gRPC on a port of its own", "etcd", peers.Etcd, [Load("etcd")]),
     "etcd-tls": Setup(

@@ -100,7 +100,7 @@ ENCRYPTION_COST = Excerpt("what", columns={name: name for name in ("encrypted", 
     name: name for name in (
         "key writes, 64 at a time, per second", "HTTP writes, 64 at a time, per second", "publish, MB/s",
         "publish, servers' CPU s/GB", "replay, MB/s", "replay, servers' CPU s/GB")})
-DRIVERS = Excerpt("key writes", columns={name: name for name in ("built in", "libzmq", "NetMQ", "libzmq, encrypted")}, rows={
+DRIVERS = Excerpt("key writes", columns={name: name for name in ("built in", "NetMQ")}, rows={
     f"{callers} at a time: {title}": f"key writes, {callers} at a time, {name}"
     for callers in ("1", "64") for title, name in (("a second", "per second"), ("servers' CPU, µs each", "servers' CPU µs"))})
 SURVEY = Excerpt("path", columns={"CPU, against": "reference", "ratio": "ratio"}, rows={

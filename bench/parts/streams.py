@@ -92,15 +92,17 @@ def client_arguments(topic: str, load: str, total_bytes: int) -> list[str]:
 
 
 def publish_and_replay(cluster: harness.Cluster, command: list[str], total_bytes: int) -> Result:
-    cpu_at_start = cluster.cpu()
+    cpu_at_start, threads_at_start = cluster.cpu(), cluster.thread_cpu()
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as client:
         publish_rate, _ = read_phase(client)
         cpu_between = cluster.cpu()
+        busiest = max(used - threads_at_start.get(thread, 0) for thread, used in cluster.thread_cpu().items())
         replay_rate, client_cpu = read_phase(client)
         replay_cpu = cluster.cpu() - cpu_between
     return {
         "publish, MB/s": publish_rate,
         "publish, servers' CPU s/GB": (cpu_between - cpu_at_start) / (total_bytes / 1e9),
+        "publish, busiest thread's CPU s/GB": busiest / (total_bytes / 1e9),
         "replay, MB/s": replay_rate,
         "replay, servers' CPU s/GB": replay_cpu / (total_bytes / 1e9),
         "replay, servers' CPU against the client's": replay_cpu / max(client_cpu, 0.01),

@@ -16,6 +16,8 @@ native_obstacle() {
     echo "native programs are built only on Linux with glibc, for x64 and arm64"
   elif ! { command -v clang || command -v gcc; } >/dev/null || ! command -v objcopy >/dev/null; then
     echo "native programs need a linker: install gcc or clang, and binutils (apt-get install gcc libc6-dev)"
+  elif [ ! -f "$("$(command -v clang || command -v gcc)" -print-file-name=libsodium.a)" ]; then
+    echo "native programs contain libsodium: install its static library (apt-get install libsodium-dev)"
   fi
 }
 

@@ -9,7 +9,7 @@ touch "$record"
 
 # hash_files FIND-TEST...: one short hash over those files of the tree, without what tools make.
 hash_files() {
-  find . \( -name .git -o -name bin -o -name obj -o -name artifacts -o -name runs -o -name data -o -name .native \
+  find . \( -name .git -o -name bin -o -name obj -o -name artifacts -o -name runs -o -name data \
     -o -name __pycache__ -o -name TestResults \) -prune -o -type f "$@" -print0 | LC_ALL=C sort -z | digest | cut -c 1-12
 }
 

@@ -2,10 +2,9 @@
 # Virtual Debian machines with real systemd, sshd and sudo, on which to follow docs/production.md and docs/deployment.md.
 #
 #   machines.sh image DIR       builds the image, once
-#   machines.sh tree DIR        builds only the files of such a machine, with libzmq, for tests that boot them as containers
+#   machines.sh tree DIR        builds only the files of such a machine, for tests that boot them as containers
 #   machines.sh up N            starts host0 to host(N-1), and waits until ssh works
 #   machines.sh run COMMAND...  runs a command at 10.0.0.254, where `ssh root@host0` and `ssh deploy@host0` work. Try `run bash`
-#   machines.sh libzmq I...     installs libzmq, which a fresh machine lacks
 #   machines.sh cut I...        cuts the power
 #   machines.sh start I...      starts these machines (0 to 9), with the disks that they had
 #   machines.sh wait I...       waits until ssh works, as after a reboot
@@ -17,7 +16,7 @@
 # MACHINES_IMAGE names the image's folder. MACHINES names the folder for disks and consoles (default ./machines).
 #
 #   export MACHINES_IMAGE=$PWD/image MACHINES=$PWD/machines
-#   machines.sh image $MACHINES_IMAGE && machines.sh up 3 && machines.sh libzmq 0 1 2
+#   machines.sh image $MACHINES_IMAGE && machines.sh up 3
 #   printf '%s\n' root@host0 root@host1 deploy@host2 >hosts.txt
 #   machines.sh run bin/Client cluster boot 3 -on systemd:hosts.txt -dir prod -- -election 3000
 #   machines.sh down
@@ -39,7 +38,7 @@ fail() { echo "machines: $*" >&2; exit 2; }
 need() { local tool; for tool; do command -v "$tool" >/dev/null || fail "$tool is missing; see -h"; done; }
 names() { local i; echo '127.0.0.1 localhost'; for i in {0..9}; do echo "10.0.0.1$i host$i"; done; }
 
-# bootstrap TREE [PACKAGE]: this machine's release of Debian, from the mirror that apt uses here.
+# bootstrap TREE: this machine's release of Debian, from the mirror that apt uses here.
 bootstrap() {
   local suite mirror proxy=''
   suite=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
@@ -49,16 +48,14 @@ bootstrap() {
   eval "$(apt-config shell proxy Acquire::http::Proxy)"
   [ -z "$proxy" ] || export http_proxy=$proxy
   unshare --mount debootstrap --variant=minbase \
-    "--include=systemd,systemd-sysv,udev,dbus,libpam-systemd,openssh-server,sudo,iproute2,procps,kmod${2:+,$2}" "$suite" "$1" "$mirror"
+    "--include=systemd,systemd-sysv,udev,dbus,libpam-systemd,openssh-server,sudo,iproute2,procps,kmod" "$suite" "$1" "$mirror"
 }
 
-# download TREE: the kernel, and the files of libzmq, which are set aside. Debian's cloud kernel boots from NVMe without an initrd.
+# download TREE: the kernel. Debian's cloud kernel boots from NVMe without an initrd.
 download() {
   local tree=$1 package
   local apt=(-o "Dir::State::status=$tree/var/lib/dpkg/status" -o Dir::Cache::pkgcache= -o Debug::NoLocking=1 -o APT::Sandbox::User=root)
-  mkdir -p "$tree/downloads/libzmq/partial"
-  apt-get "${apt[@]}" -o "Dir::Cache::archives=$tree/downloads/libzmq" install -y --download-only --no-install-recommends libzmq5
-  for package in "$tree"/downloads/libzmq/*.deb; do dpkg-deb -x "$package" "$tree/var/cache/libzmq"; done
+  mkdir -p "$tree/downloads"
   package=$(apt-cache depends linux-image-cloud-amd64 | awk '/Depends: linux-image/ { print $2 }')
   (cd "$tree/downloads" && apt-get "${apt[@]}" download "$package")
   dpkg-deb --fsys-tarfile "$tree"/downloads/*.deb | tar -x --keep-directory-symlink -C "$tree"
@@ -136,7 +133,7 @@ tree() {
   umask 022
   mkdir -p "$dir"
   ssh-keygen -q -t ed25519 -N '' -C operator -f "$dir/key"
-  bootstrap "$dir/tree" libzmq5
+  bootstrap "$dir/tree"
   configure "$dir/tree" "$dir/key.pub"
   slim "$dir/tree"
   rm "$dir"/tree/etc/systemd/system/{,multi-user.target.wants/}address.service
@@ -229,7 +226,6 @@ down() {
 case ${1:--h} in
   image | tree | run | start | attach | erase | down) "$@" ;;
   up) mapfile -t numbers < <(seq 0 $((${2:?usage: machines.sh up N} - 1))); start "${numbers[@]}" ;;
-  libzmq) for i in "${@:2}"; do on "$i" 'cp -alf /var/cache/libzmq/usr/lib /usr && sync'; done ;;
   cut) power_off "${@:2}" ;;
   wait) wait_for_ssh "${@:2}" ;;
   detach) rm -f "$state/host${2:?usage: machines.sh detach I}/attached" ;;

@@ -137,12 +137,6 @@ internal abstract class RemoteTarget(LaunchContext context, string root) : Machi
     private async Task<string> LookAsync(ClusterPlan plan, ClusterHost host)
     {
         string[] result = await ShellOf(plan, host).CallAsync(["look_at_programs", root]).ConfigureAwait(false);
-        if (plan.MakesKeys && result is ["", "no"])
-        {
-            throw ChorusException.Failed(
-                "libzmq_missing", $"{host.Host} lacks libzmq, which encrypted servers need",
-                "Install it on each machine: apt-get install libzmq5, or dnf install zeromq");
-        }
         return result[0];
     }
 

@@ -13,17 +13,11 @@ say_version() { "$1" -version </dev/null | say_input; }
 # say_revisions FOLDER: the first and the last one, if there are any.
 say_revisions() { [ ! -s "$1/keys/revisions" ] || sed -n -e 1p -e '$p' "$1/keys/revisions" | say_input; }
 
-# has_libzmq: only the loader knows all places of libraries. It complains of one that it cannot preload.
-has_libzmq() {
-  [ -z "$(LD_PRELOAD=libzmq.so.5 env true 2>&1)" ] || [ -z "$(LD_PRELOAD=libzmq.so env true 2>&1)" ] || names_libzmq
-}
-
-# look_at_programs ROOT: says the fingerprint of the current programs, and whether libzmq is installed.
+# look_at_programs ROOT: says the fingerprint of the current programs.
 look_at_programs() {
   # 0.2.0 kept its programs in bin. That name leads to the current ones when no process uses it any more.
   [ -e "$1/current" ] || [ ! -d "$1/bin" ] || ln -s bin "$1/current"
   say "$(tail -n 1 "$1/current/.fingerprint" 2>/dev/null)"
-  if has_libzmq; then say yes; else say no; fi
 }
 
 # has_programs FOLDER

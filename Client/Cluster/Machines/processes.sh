@@ -51,7 +51,6 @@ as_server() {
   exec "$@"
 }
 is_like_server() { true; }
-names_libzmq() { [ -n "${CHORUS_LIBZMQ:-}" ] || [ -d .native/lib ] || [ -d chorus-launch/.native/lib ]; }
 settle_programs() { true; }
 claim_data() { true; }
 

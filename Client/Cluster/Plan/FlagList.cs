@@ -53,6 +53,13 @@ internal static class FlagList
     public static List<string> Without(IReadOnlyList<string> flags, params IEnumerable<string> names) =>
         [.. Split(flags).Where(flag => !names.Select(Canonical).Contains(flag.Name)).SelectMany(flag => flag.Words)];
 
+    /// <summary>Migrates the flags of a plan of 0.12.0 or earlier, whose servers could use libzmq.</summary>
+    public static List<string> WithoutNativeDriver(IReadOnlyList<string> flags) =>
+    [
+        .. Split(flags).Where(flag => (Unprefixed(flag.Name), flag.Value) != ("zmq", "native"))
+            .SelectMany(flag => flag.Words),
+    ];
+
     /// <summary>The flags with some of them added, or given other values.</summary>
     public static List<string> With(IReadOnlyList<string> flags, IReadOnlyList<string> changes) =>
         [.. Without(flags, Split(changes).Select(flag => flag.Name)), .. changes];

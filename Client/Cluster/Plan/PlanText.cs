@@ -162,7 +162,7 @@ internal sealed class PlanText
             Guests = [.. _values["guest"].Select(RecordingOf)],
             Attachments = [.. _values["attachment"].Select(RecordingOf)],
             Programs = Optional("program_folder"),
-            Flags = Words("flags"),
+            Flags = FlagList.WithoutNativeDriver(Words("flags")),
             HasFormed = Optional("formed") != "no",
             IsAbandoned = Optional("abandoned") == "yes",
             FoundData = Optional("found_data") == "yes",

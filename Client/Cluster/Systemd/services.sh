@@ -141,7 +141,6 @@ own_settings() {
   done
 }
 own_setting() { own_settings | sed -n "s/^ *$1 *= *//p"; }
-names_libzmq() { grep -qsE 'LIBZMQ|LD_LIBRARY_PATH|EnvironmentFile=-?/' "$units"/chorus*.d/*.conf; }
 
 is_like_server() {
   choose "$1"

@@ -197,6 +197,16 @@ public sealed class CurveHandshakeTests
         Assert.IsType<HandshakeStep.Failed>(client.Take(welcome));
     }
 
+    [Fact]
+    public void A_disposed_pair_has_no_secret()
+    {
+        CurveKeyPair pair = CurveKeyPair.Generate();
+        ReadOnlySpan<byte> secret = pair.Secret;
+        pair.Dispose();
+        Assert.Equal(new byte[32], secret.ToArray());
+        Assert.Throws<ObjectDisposedException>(() => pair.Secret.Length);
+    }
+
     internal static byte[] Flipped(byte[] bytes, int bit)
     {
         byte[] flipped = [.. bytes];

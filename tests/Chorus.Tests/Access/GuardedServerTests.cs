@@ -121,7 +121,7 @@ public sealed class GuardedServerTests(GuardedServer server)
         using var context = new ZmqContext(other.Open("client"));
         using var socket = new DealerSocket(context);
         socket.Connect(Endpoint.Parse(server.Process.Join));
-        Waiting.Poll(() => server.Process.HasWarnedOf("refused 127.0.0.1: the ZeroMQ handshake"), "the log line");
+        Waiting.Poll(() => server.Process.HasWarnedOf("refused 127.0.0.1:", "the ZeroMQ handshake"), "the log line");
     }
 
     [Fact]

@@ -29,6 +29,13 @@ public sealed class PlanChangeTests
         }
     }
 
+    [Theory]
+    [InlineData("-zmq native -keep 1G", "-keep 1G")]
+    [InlineData("-keep 1G --zmq=native -logger-zmq native", "-keep 1G")]
+    [InlineData("-zmq managed -logger-zmq=native", "-zmq managed")]
+    public void A_stored_plan_loses_the_driver_that_no_longer_exists(string stored, string expected) =>
+        Assert.Equal(expected.Split(' '), PlanText.Parse(PlanText.Of(Formed with { Flags = stored.Split(' ') })).Flags);
+
     [Fact]
     public void A_plan_lists_its_servers_and_remembers_that_their_machines_are_a_guess()
     {

@@ -26,10 +26,10 @@ internal class ProgramProcess(string program) : IDisposable
     }
 
     /// <summary>Whether a warning of it, since it was made, holds a text. They come after what they tell of.</summary>
-    public bool HasWarnedOf(string text)
+    public bool HasWarnedOf(params string[] parts)
     {
         lock (_gate)
-            return _warnings.Any(line => line.Contains(text, StringComparison.Ordinal));
+            return _warnings.Any(line => parts.All(part => line.Contains(part, StringComparison.Ordinal)));
     }
 
     /// <summary>Sends it a signal, such as HUP.</summary>

@@ -7,7 +7,7 @@ internal static class Repository
 {
     private static readonly HashSet<string> Made =
     [
-        ".git", "bin", "obj", "artifacts", "runs", "data", ".native", ".vs", ".idea", "TestResults", "__pycache__",
+        ".git", "bin", "obj", "artifacts", "runs", "data", ".vs", ".idea", "TestResults", "__pycache__",
         "node_modules",
     ];
 

@@ -36,7 +36,7 @@ public sealed class ResumeTests
     [InlineData("resume=0 recorded profiles || true", "repeated")]
     [InlineData("record=artifacts/passed-long note_failed another", "skipped")]
     [InlineData("record=artifacts/passed-long note_failed profiles", "repeated")]
-    [InlineData("CHORUS_ZMQ=native", "repeated")]
+    [InlineData("CHORUS_ZMQ=managed", "repeated")]
     public void A_pass_lasts_until_its_inputs_change_or_its_check_starts_again(string change, string expected) =>
         Assert.Equal(expected, Resume("profiles", "tests/Packages/test-profiles", afterPass: change));
 
