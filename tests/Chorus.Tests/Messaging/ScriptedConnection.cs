@@ -11,7 +11,7 @@ internal sealed class ScriptedConnection : IDisposable
     public const int More = 1;
     public const int Command = 4;
 
-    /// <summary>The steps of <see cref="Introduce(int)"/> with keys: the greeting, and this side's two commands.</summary>
+    /// <summary>The steps of an introduction with keys: the greeting, and two commands of this side.</summary>
     public const int Steps = 3;
 
     private readonly Socket _socket;
