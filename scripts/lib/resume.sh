@@ -28,7 +28,7 @@ kind_of() {
 # hash_sources KIND: leaves out what checks of this kind do not use. A new folder therefore counts for all of them.
 hash_sources() {
   local prefix others=(-name '*.md') used=(-path './tests/Chorus.Tests/Fixtures/*')
-  local unused=(.github/ bench/ docs/ tests/{Browser,Clients,Docs,Machines,Packages}/ clients/{javascript/test,python/tests}/)
+  local unused=(.github/ bench/ docs/ tests/{Behaviours,Browser,Clients,Docs,Machines,Packages}/ clients/{javascript/test,python/tests}/)
   case $1 in
     all) hash_files; return ;;
     simulation) unused+=(clients/ tests/Chorus.{Tests,LibraryTests,ExampleTests,SystemTest}/) ;;
@@ -56,6 +56,7 @@ hash_own() {
     tests/Packages/test-packages) others=(README.md NOTICE.md 'tests/Packages/*.cs') ;;
     tests/Packages/test-profiles) others=('bench/lib/*.py') ;;
     tests/Clients/* | tests/Docs/test-frameworks) others=('clients/*') ;;
+    tests/Behaviours/*) others=('tests/Behaviours/*' 'clients/*') ;;
     tests/Browser/*) others=('tests/Browser/*') ;;
     tests/Machines/*)
       others=(README.md 'tests/Machines/*')

@@ -1,0 +1,119 @@
+// The JavaScript client: node javascript.mjs INDEX_JS
+
+import { createInterface } from "node:readline";
+import { pathToFileURL } from "node:url";
+
+const { Chorus, ChorusError, RejectJob } = await import(pathToFileURL(process.argv[2]).href);
+
+const messageOf = ({ partition, offset, key, value, time, cursor }) => ({
+  partition,
+  offset,
+  key: key ?? null,
+  value,
+  time,
+  cursor,
+});
+
+const changeOf = ({ key, value, index, version, time, writer, cursor }) => ({
+  key,
+  value: value ?? null,
+  index: index ?? version,
+  time,
+  writer,
+  cursor,
+});
+
+async function take(stream, count) {
+  const items = [];
+  for await (const item of stream) {
+    if (items.push(item) === count) break;
+  }
+  return items;
+}
+
+const operations = {
+  get: async (chorus, { key, at }) => (await chorus.get(key, { at }))?.value,
+  version: async (chorus, { key }) => (await chorus.get(key)).version,
+  list: (chorus, { prefix }) => Array.fromAsync(chorus.list(prefix), ({ key, value }) => [key, value]),
+  set: (chorus, { key, value, ttl_seconds }) => chorus.set(key, value, { ttl: ttl_seconds && `${ttl_seconds}s` }),
+  replace: (chorus, { key, value, version }) =>
+    operations.transaction(chorus, { versions: { [key]: version }, sets: { [key]: value } }),
+  delete: (chorus, { key }) => chorus.delete(key),
+
+  async transaction(chorus, { absent, versions, sets, deletes, messages, cancels, idempotency_key }) {
+    const build = (steps) => {
+      for (const key of absent ?? []) steps.ifAbsent(key);
+      for (const [key, version] of Object.entries(versions ?? {})) steps.ifVersion(key, version);
+      for (const [key, value] of Object.entries(sets ?? {})) steps.set(key, value);
+      for (const key of deletes ?? []) steps.delete(key);
+      for (const [topic, value] of Object.entries(messages ?? {})) steps.publish(topic, value);
+      for (const [topic, name] of Object.entries(cancels ?? {})) steps.cancelTimer(topic, name);
+    };
+    await chorus.transaction(build, { idempotencyKey: idempotency_key });
+  },
+
+  history: (chorus, { prefix, from_, to }) =>
+    Array.fromAsync(chorus.history(prefix, { isPrefix: true, from: from_, to }), changeOf),
+  watch: async (chorus, { prefix, cursor, count }) =>
+    (await take(chorus.watch(prefix, { from: cursor }), count)).map(changeOf),
+  create_topic: (chorus, { topic, partitions, compact }) => chorus.createTopic(topic, { partitions, compact }),
+
+  async publish(chorus, { topic, values, key, idempotency_key }) {
+    const publish = (value) => chorus.publish(topic, value, { key, idempotencyKey: idempotency_key });
+    // Only the calls for one key keep their order.
+    if (key !== undefined) await Promise.all(values.map(publish));
+    else for (const value of values) await publish(value);
+  },
+
+  read: (chorus, { topic, from_, to }) => Array.fromAsync(chorus.read(topic, { from: from_, to }), messageOf),
+  subscribe: async (chorus, { topic, key, cursor, count }) =>
+    (await take(chorus.subscribe(topic, { keys: key, from: cursor }), count)).map(messageOf),
+
+  async work(chorus, { topic, consumer, count, results, order }) {
+    const stop = new AbortController();
+    const finished = new Set();
+    const handle = (job, effects) => {
+      if (results) effects.publish(results, job.value);
+      if (job.value.startsWith("flaky") && job.attempt === 1) throw new Error("flaky");
+      if (finished.add(`${job.partition}/${job.offset}`).size === count) stop.abort();
+      if (job.value.startsWith("bad")) throw new RejectJob("bad");
+    };
+    const options = { concurrency: 4, orderByKey: order === "key", fifo: order === "fifo", signal: stop.signal };
+    await chorus.work(topic, consumer, handle, options);
+  },
+
+  schedule: (chorus, { topic, value, name, at }) => chorus.schedule(topic, value, { name, at }),
+  cancel_timer: (chorus, { topic, name }) => chorus.cancelTimer(topic, name),
+};
+
+const clients = new Map();
+
+function clientOf(access) {
+  const urls = access.http.map((address) => `http://${address}`);
+  const connect = () => new Chorus(urls, { token: access.token ?? undefined, timeoutMs: 100_000 });
+  return clients.getOrInsertComputed(JSON.stringify(access), connect);
+}
+
+async function replyTo(request) {
+  const unread = new Set(Object.keys(request.arguments));
+  const noteRead = (target, name) => {
+    unread.delete(name);
+    return target[name];
+  };
+  try {
+    const values = new Proxy(request.arguments, { get: noteRead });
+    const result = await operations[request.operation](clientOf(request.access), values);
+    return unread.size > 0 ? { crash: `it has ignored ${[...unread]}` } : { result };
+  } catch (error) {
+    if (error instanceof RangeError) return { refusal: { code: "invalid_argument", message: error.message } };
+    if (!(error instanceof ChorusError)) return { crash: error.stack };
+    return { refusal: { code: error.maybeApplied ? "outcome_unknown" : error.code, message: error.message } };
+  }
+}
+
+console.log(JSON.stringify({ id: 0, result: Object.keys(operations) }));
+for await (const line of createInterface(process.stdin)) {
+  const request = JSON.parse(line);
+  replyTo(request).then((reply) => console.log(JSON.stringify({ id: request.id, ...reply })));
+}
+process.exit();

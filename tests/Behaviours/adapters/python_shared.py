@@ -1,0 +1,74 @@
+"""What the adapters of both Python clients have in common."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import datetime
+from typing import Any
+
+from chorus_client import ChorusError, Job, Message, RejectJob, Transaction
+from refusal import Refusal
+
+
+@contextmanager
+def refusals() -> Iterator[None]:
+    try:
+        yield
+    except ChorusError as error:
+        raise Refusal("outcome_unknown" if error.maybe_applied else error.code, str(error)) from error
+    except ValueError as error:
+        raise Refusal("invalid_argument", str(error)) from error
+
+
+def options_of(access: dict[str, Any]) -> dict[str, Any]:
+    return {"servers": [f"http://{address}" for address in access["http"]], "token": access["token"], "timeout": 100}
+
+
+def time_of(text: str) -> datetime:
+    return datetime.fromisoformat(text.replace("Z", "+00:00"))
+
+
+def message_of(message: Message) -> dict[str, Any]:
+    fields = {name: getattr(message, name, None) for name in ("partition", "offset", "key", "value", "cursor")}
+    return {**fields, "time": message.time.isoformat()}
+
+
+def change_of(change: Any) -> dict[str, Any]:
+    fields = {name: getattr(change, name, None) for name in ("key", "value", "writer", "cursor")}
+    return {**fields, "index": getattr(change, "index", change.version), "time": change.time.isoformat()}
+
+
+def add_steps(steps: Transaction, absent=(), versions=None, sets=None, deletes=(), messages=None, cancels=None) -> None:
+    for key in absent:
+        steps.if_absent(key)
+    for key, version in (versions or {}).items():
+        steps.if_version(key, version)
+    for key, value in (sets or {}).items():
+        steps.set(key, value)
+    for key in deletes:
+        steps.delete(key)
+    for topic, value in (messages or {}).items():
+        steps.publish(topic, value)
+    for topic, name in (cancels or {}).items():
+        steps.cancel_timer(topic, name)
+
+
+class Handler:
+    """Handles jobs, and sets `stop` at the last one."""
+
+    def __init__(self, count: int, results: str | None, stop: Any) -> None:
+        self._count = count
+        self._results = results
+        self._stop = stop
+        self._finished: set[tuple[int, int]] = set()
+
+    def handle(self, job: Job, effects: Transaction) -> None:
+        value = job.value or ""
+        if self._results:
+            effects.publish(self._results, value)
+        if value.startswith("flaky") and job.attempt == 1:
+            raise OSError("flaky")
+        self._finished.add((job.partition, job.offset))
+        if len(self._finished) == self._count:
+            self._stop.set()
+        if value.startswith("bad"):
+            raise RejectJob("bad")

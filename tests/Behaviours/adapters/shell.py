@@ -1,0 +1,140 @@
+"""The program `Client`, with one process for each call."""
+
+import json
+import os
+import subprocess
+from pathlib import Path
+from typing import Any
+
+from refusal import Refusal
+
+CLIENT = str(Path(os.environ.get("PROGRAMS", Path(__file__).resolve().parents[3] / "bin")) / "Client")
+
+HANDLER = """
+value=$(cat)
+[ -z "$1" ] || echo "publish $1 $value" >>"$CHORUS_EFFECTS"
+case $value:$CHORUS_JOB_ATTEMPT in flaky*:1) exit 1 ;; bad*) exit 65 ;; esac
+"""
+
+UNDER_LOCK = """
+"$1" txn "version($2) = $CHORUS_LOCK_VERSION" "set $3 held" >&2 && echo "$CHORUS_LOCK_VERSION"
+"""
+
+
+def flags(**values: object) -> list[str]:
+    return [f"-{name.strip('_').replace('_', '-')}={value}" for name, value in values.items() if value is not None]
+
+
+def change_of(line: dict[str, Any]) -> dict[str, Any]:
+    return {name: line.get(name) for name in ("key", "value", "index", "time", "writer", "cursor")}
+
+
+class Adapter:
+    def __init__(self, access: dict[str, Any]) -> None:
+        self._variables = {"CHORUS_SERVERS": ",".join(access["servers"]), "CHORUS_TIMEOUT": "60", "TZ": access["zone"]}
+        if access["keyring"]:
+            self._variables |= {"CHORUS_KEYRING": access["keyring"], "CHORUS_AS": access["caller"]}
+
+    def get(self, key, at=None, stale=False):
+        try:
+            return self._run("get", key, *flags(at=at, reads="stale" if stale else None))[0]["value"]
+        except Refusal as refusal:
+            if refusal.code != "not_found":
+                raise
+            return None
+
+    def get_many(self, keys):
+        [result] = self._run("txn", *(f"get {key}" for key in keys))
+        return [entry and entry["value"] for entry in result["entries"]]
+
+    def version(self, key):
+        return self._run("get", key, "-details")[0]["version"]
+
+    def list(self, prefix, at=None):
+        return [(entry["key"], entry["value"]) for entry in self._run("export", prefix, *flags(at=at))]
+
+    def set(self, key, value, ttl_seconds=None):
+        self._run("set", key, value, *flags(ttl=ttl_seconds))
+
+    def replace(self, key, value, version):
+        self.transaction(versions={key: version}, sets={key: value})
+
+    def delete(self, key):
+        self._run("delete", key)
+
+    def increment(self, key):
+        return int(self._run("incr", key)[0]["value"])
+
+    def transaction(self, absent=(), versions=None, sets=None, deletes=(), messages=None, cancels=None):
+        self._run(
+            "txn",
+            *(f"missing({key})" for key in absent),
+            *(f"version({key}) = {version}" for key, version in (versions or {}).items()),
+            *(f"set {key} '{value}'" for key, value in (sets or {}).items()),
+            *(f"delete {key}" for key in deletes),
+            *(f"publish {topic} '{value}'" for topic, value in (messages or {}).items()),
+            *(f"cancel {topic} {name}" for topic, name in (cancels or {}).items()),
+        )
+
+    def history(self, prefix, from_=None, to="0s"):
+        return [change_of(line) for line in self._run("watch", prefix, *flags(from_=from_, to=to))]
+
+    def watch(self, prefix, cursor, count):
+        return [change_of(line) for line in self._run("watch", prefix, *flags(cursor=cursor, count=count))]
+
+    def lock(self, name, fenced_key):
+        return self._run("lock", name, "--", "sh", "-c", UNDER_LOCK, "sh", CLIENT, name, fenced_key)[0]
+
+    def create_topic(self, topic, partitions, compact):
+        self._run("topic", "create", topic, *flags(partitions=partitions), *(["-compact"] if compact else []))
+
+    def publish(self, topic, values, key=None, producer=None):
+        self._run("publish", topic, *flags(key=key, producer=producer), text="".join(f"{one}\n" for one in values))
+
+    def read(self, topic, from_=None, to=None):
+        lines = self._run("subscribe", topic, "-stop-at-end", *flags(from_=from_, to=to))
+        return [{name: line.get(name) for name in ("partition", "offset", "key", "value", "time")} for line in lines]
+
+    def trim(self, topic, before):
+        self._run("topic", "trim", topic, *flags(before=before))
+
+    def consume(self, topic, consumer, count):
+        return [line["value"] for line in self._run("subscribe", topic, *flags(consumer=consumer, count=count))]
+
+    def reset(self, topic, consumer, to):
+        self._run("consumer", "reset", topic, consumer, *flags(to=to))
+
+    def work(self, topic, consumer, count, results="", order=None):
+        options = flags(consumer=consumer, parallel=4, retry_delay="100ms")
+        options += {None: [], "key": ["-order-by-key"], "fifo": ["-fifo"]}[order]
+        try:
+            self._run("work", topic, "-stop-at-end", *options, "--", "sh", "-c", HANDLER, "sh", results)
+        except Refusal as refusal:
+            if refusal.code != "dead_letters":
+                raise
+
+    def schedule(self, topic, value, name, at):
+        self._run("publish", topic, value, *flags(timer=name, at=at))
+
+    def cancel_timer(self, topic, name):
+        self._run("timer", "cancel", topic, name)
+
+    def timers(self, topic):
+        return [(timer["timer"], timer["due"]) for timer in self._run("timer", "list", topic)]
+
+    def _run(self, *words: str, text: str = "") -> Any:
+        done = subprocess.run(
+            [CLIENT, "-o", "json", *words],
+            env=os.environ | self._variables,
+            input=text,
+            capture_output=True,
+            encoding="utf-8",
+            timeout=110,
+            check=False,
+        )
+        if done.returncode == 0:
+            return [json.loads(line) for line in done.stdout.splitlines()]
+        errors = [json.loads(line) for line in done.stderr.splitlines() if line.startswith('{"')]
+        if not errors or "code" not in errors[-1]:
+            raise ChildProcessError(f"exit code {done.returncode}: {done.stderr}{done.stdout}")
+        raise Refusal(errors[-1]["code"], f"{errors[-1]['message']}. {errors[-1].get('cure', '')}")

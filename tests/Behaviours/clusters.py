@@ -1,0 +1,260 @@
+"""The clusters that all rows share, and their callers."""
+
+import http.client
+import json
+import os
+import socket
+import subprocess
+import threading
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, TypeVar
+
+T = TypeVar("T")
+
+ROOT = Path(__file__).resolve().parents[2]
+PROGRAMS = Path(os.environ.get("PROGRAMS", ROOT / "bin"))
+
+# Only a failure takes this long.
+PATIENCE_SECONDS = 120
+
+# The first port of each kind. The other scripts stay below 60 in each hundred.
+FIRST_PORTS = {"port": 11060, "raft": 12060, "hjoin": 13060, "hrecov": 14060, "feed": 16060}
+FIRST_PORTS |= {"http": 17060, "kafka": 17070, "memcached": 17080}
+SERVERS_MAX = 10
+
+
+@dataclass(frozen=True)
+class Grant:
+    """What a caller may do, as for `Client access new`."""
+
+    role: str
+    prefixes: tuple[str, ...] = ()
+    consume: tuple[str, ...] = ()
+
+
+ADMINISTRATOR = Grant("client")
+
+
+@dataclass(frozen=True)
+class Access:
+    """All that an adapter needs to connect. Without encryption there is no keyring, caller or token."""
+
+    servers: tuple[str, ...]
+    http: tuple[str, ...]
+    kafka: tuple[str, ...]
+    memcached: tuple[str, ...]
+    keyring: str | None = None
+    caller: str | None = None
+    token: str | None = None
+    zone: str = "UTC"
+
+
+def eventually(what: str, probe: Callable[[], T | None]) -> T:
+    """Repeats a probe until its result is true, and returns that."""
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    while not (result := probe()):
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"waited in vain until {what}")
+        time.sleep(0.05)
+    return result
+
+
+def find_port_shift() -> int:
+    for shift in range(int(os.environ.get("PORT_SHIFT", "0")), 2_000, 100):
+        ports = [first + shift + number for first in FIRST_PORTS.values() for number in range(SERVERS_MAX)]
+        if all(is_free(port) for port in ports):
+            return shift
+    raise OSError("there are no free ports on loopback")
+
+
+def is_free(port: int) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) != 0
+
+
+class Server:
+    """A Kvstore or a Logger. `offset` is added to the first port of each kind."""
+
+    def __init__(self, name: str, offset: int) -> None:
+        self.name = name
+        self._offset = offset
+        self._process: subprocess.Popen[bytes] | None = None
+
+    def address(self, kind: str) -> str:
+        return f"127.0.0.1:{FIRST_PORTS[kind] + self._offset}"
+
+    def start(self, program: str, folder: Path, ports: list[str], flags: list[str]) -> None:
+        command = [str(PROGRAMS / program), "-id", self.name, *flags]
+        command += [word for kind in ports for word in (f"-{kind}", self.address(kind))]
+        with open(folder / f"{self.name}.log", "ab") as log:
+            self._process = subprocess.Popen(command, cwd=folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+
+    def kill(self) -> None:
+        if self._process:
+            self._process.kill()
+            self._process.wait()
+            self._process = None
+
+    @property
+    def is_started(self) -> bool:
+        return self._process is not None
+
+    def get(self, path: str, token: str | None = None) -> Any:
+        """The JSON of a response with the status 200, or True if it has other text. None in any other case."""
+        if self._process and self._process.poll() is not None:
+            raise ChildProcessError(f"{self.name} has ended; see {self.name}.log")
+        connection = http.client.HTTPConnection(self.address("http"), timeout=PATIENCE_SECONDS)
+        try:
+            connection.request("GET", path, headers={"Authorization": f"Bearer {token}"} if token else {})
+            response = connection.getresponse()
+            body = response.read()
+        except ConnectionError:
+            return None
+        finally:
+            connection.close()
+        if response.status != 200:
+            return None
+        return json.loads(body) if "json" in response.headers.get("Content-Type", "") else True
+
+
+class Cluster:
+    """What both kinds of cluster have in common. Its files are in `folder`."""
+
+    def __init__(self, folder: Path, replicas: list[Server], logger: Server | None = None) -> None:
+        self.folder = folder
+        self.replicas = replicas
+        self.logger = logger
+        folder.mkdir()
+
+    @property
+    def servers(self) -> list[Server]:
+        return [*self.replicas, self.logger] if self.logger else self.replicas
+
+    def start(self) -> None:
+        raise NotImplementedError
+
+    def stop(self) -> None:
+        for server in self.servers:
+            server.kill()
+
+    def access(self, grant: Grant = ADMINISTRATOR, *, at: list[Server] | None = None) -> Access:
+        """How a caller with this grant reaches some servers, by default all replicas."""
+        addresses = {kind: tuple(server.address(kind) for server in at or self.replicas) for kind in FIRST_PORTS}
+        credentials = self._credentials(grant)
+        return Access(addresses["port"], addresses["http"], addresses["kafka"], addresses["memcached"], **credentials)
+
+    def run(self, *words: str) -> str:
+        """Runs `Client` as an administrator, and returns its output. It must succeed."""
+        done = subprocess.run(
+            [PROGRAMS / "Client", *words],
+            cwd=self.folder,
+            env=os.environ | self._variables(),
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=2 * PATIENCE_SECONDS,
+            check=False,
+        )
+        if done.returncode != 0:
+            raise ChildProcessError(f"Client {' '.join(words)}: {done.stderr}")
+        return done.stdout
+
+    def _credentials(self, grant: Grant) -> dict[str, str]:
+        if grant != ADMINISTRATOR:
+            raise ValueError("this cluster does not authenticate its callers")
+        return {}
+
+    def _variables(self) -> dict[str, str]:
+        servers = ",".join(replica.address("port") for replica in self.replicas)
+        return {"CHORUS_SERVERS": servers, "CHORUS_TIMEOUT": str(PATIENCE_SECONDS)}
+
+    def _start_replica(self, replica: Server, *flags: str) -> None:
+        # A busy machine must not cause an election, because HTTP and memcached would pass it on as an error.
+        times = ["-election", "3000", "-kafka-group-delay", "0"]
+        replica.start("Kvstore", self.folder, ["port", "raft", "hjoin", "http", "kafka", "memcached"], [*times, *flags])
+
+    def _await_ready(self, servers: list[Server]) -> None:
+        eventually("the servers are ready", lambda: all(server.get("/readyz") for server in servers))
+
+
+class SecureCluster(Cluster):
+    """Three voters and a Logger, with CURVE keys and tokens."""
+
+    def __init__(self, folder: Path, port_shift: int) -> None:
+        replicas = [Server(f"node{number}", port_shift + number) for number in range(3)]
+        super().__init__(folder, replicas, Server("log", port_shift + 3))
+        self._keyring = str(folder / "keys")
+        self._callers: dict[Grant, dict[str, str]] = {}
+        self._admitting = threading.Lock()
+
+    def start(self) -> None:
+        assert self.logger
+        self.run("access", "new", "server")
+        self.run("access", "new", ",".join(replica.name for replica in self.replicas), "-role", "member")
+        self.run("access", "new", self.logger.name, "-role", "observer")
+        self._callers[ADMINISTRATOR] = self._admit("client", ADMINISTRATOR)
+        keyring = ["-keyring", self._keyring]
+        founder, *others = self.replicas
+        join = ["-join", founder.address("hjoin")]
+        self._start_replica(founder, *keyring)
+        self._await_ready([founder])
+        for replica in others:
+            self._start_replica(replica, *keyring, *join)
+        self.logger.start("Logger", self.folder, ["raft", "http", "kafka"], [*keyring, *join])
+        self._await_ready(self.servers)
+        eventually("all replicas vote", lambda: self._count_voters() == len(self.replicas))
+
+    def find_leader(self) -> Server | None:
+        running = (replica for replica in self.replicas if replica.is_started)
+        return next((replica for replica in running if self._status(replica).get("role") == "leader"), None)
+
+    def _status(self, server: Server) -> dict[str, Any]:
+        status = server.get("/status", self._callers[ADMINISTRATOR]["token"]) or {"nodes": []}
+        return next((node for node in status["nodes"] if node["id"] == server.name), {})
+
+    def _count_voters(self) -> int:
+        return sum(member["kind"] == "voter" for member in self._status(self.replicas[0]).get("members", []))
+
+    def _credentials(self, grant: Grant) -> dict[str, str]:
+        with self._admitting:
+            if grant not in self._callers:
+                self._callers[grant] = self._admit(f"caller{len(self._callers)}", grant)
+        return self._callers[grant]
+
+    def _admit(self, name: str, grant: Grant) -> dict[str, str]:
+        flags = ["-role", grant.role]
+        flags += [word for prefix in grant.prefixes for word in ("-prefix", prefix)]
+        flags += [word for prefix in grant.consume for word in ("-consume", prefix)]
+        self.run("access", "new", name, *flags)
+        token = self.run("access", "token", name, *flags).strip()
+        # A server that knows the token has also read the key, which is the older file.
+        running = [server for server in self.servers if server.is_started]
+        eventually(f"all servers know {name}", lambda: all(knows(server, name, token) for server in running))
+        return {"keyring": self._keyring, "caller": name, "token": token}
+
+    def _variables(self) -> dict[str, str]:
+        return super()._variables() | {"CHORUS_KEYRING": self._keyring}
+
+
+def knows(server: Server, name: str, token: str) -> bool:
+    return (server.get("/access", token) or {}).get("name") == name
+
+
+class ShardedStore(Cluster):
+    """Two groups of one replica each, without encryption and without a Logger."""
+
+    def __init__(self, folder: Path, port_shift: int) -> None:
+        super().__init__(folder, [Server("a", port_shift + 4), Server("b", port_shift + 5)])
+
+    def start(self) -> None:
+        home, other = self.replicas
+        for replica in self.replicas:
+            self._start_replica(replica)
+        self._await_ready(self.replicas)
+        at_home = ["-servers", home.address("port")]
+        self.run("shards", "init", home.name, *at_home)
+        self.run("shards", "join", other.name, other.address("port"), *at_home)
+        self.run("shards", "wait", *at_home)

@@ -1,0 +1,197 @@
+"""The cells that do not pass, and why. docs/interfaces.md is generated from this file: run --write-manual.
+
+A feature is an operation, one of its arguments (`get.at`), `logger` for reading at a Logger, or `text_moments` for a
+moment such as "10m". The last can be limited to one operation too.
+"""
+
+from dataclasses import dataclass
+
+from columns import ASYNCIO, DOTNET, HTTP, JAVASCRIPT, KAFKA, MEMCACHED, PYTHON, SHELL
+
+SMALL_CLIENTS = (JAVASCRIPT, PYTHON, ASYNCIO)
+
+# The lines of the manual's table. Every operation has one, and so has each argument that some interface lacks.
+KEYS = {
+    "get": "read a key",
+    "get.stale": "read it without asking the leader",
+    "get_many": "read several keys at one moment",
+    "version": "read a key's version",
+    "list": "list the keys with a prefix",
+    "set": "set a key, also with an expiry",
+    "replace": "set it if it has a version",
+    "delete": "delete a key",
+    "increment": "increment a number",
+    "lock": "hold a lock",
+}
+CHANGES = {
+    "watch": "watch keys from a cursor",
+    "watch_position": "get a cursor before any change",
+    "get.at": "read a key as it was",
+    "list.at": "list keys as they were",
+    "history": "read the history of keys",
+}
+TRANSACTIONS = {
+    "transaction": "publish to several topics atomically",
+    "transaction.absent": "require that a key is missing",
+    "transaction.versions": "require the version of a key",
+    "transaction.sets": "set keys",
+    "transaction.deletes": "delete keys",
+    "transaction.cancels": "cancel timers",
+    "transaction.idempotency_key": "give it an idempotency key",
+}
+TOPICS = {
+    "create_topic": "create a topic",
+    "publish": "publish",
+    "publish.idempotency_key": "publish with an idempotency key",
+    "publish.producer": "publish as a named producer",
+    "read": "read messages, also between two times",
+    "subscribe": "follow a key's messages from a cursor",
+    "trim": "trim a topic",
+    "consume": "consume in order, and commit",
+    "reset": "reset a consumer",
+    "work": "work on the jobs of a queue",
+}
+TIMERS = {
+    "schedule": "set a timer",
+    "schedule.text_moments": "give its time as any text",
+    "cancel_timer": "cancel a timer",
+    "timers": "list timers",
+}
+GENERAL = {
+    "text_moments": "write a moment as text, such as `10m`",
+    "logger": "connect to a Logger",
+}
+SECTIONS = {
+    "Keys": KEYS,
+    "Changes and the past": CHANGES,
+    "In a transaction": TRANSACTIONS,
+    "Topics": TOPICS,
+    "Timers": TIMERS,
+    "In general": GENERAL,
+}
+
+
+@dataclass(frozen=True)
+class Lack:
+    """Calls that some interfaces do not offer. Users read the reason in the manual."""
+
+    columns: tuple[str, ...]
+    features: tuple[str, ...]
+    reason: str
+
+
+LACKS = [
+    Lack(
+        (KAFKA,),
+        (*KEYS, *CHANGES, *TIMERS, "work", "subscribe", *(name for name in TRANSACTIONS if name != "transaction")),
+        "Kafka's protocol has only messages, offsets and groups.",
+    ),
+    Lack(
+        (MEMCACHED,),
+        (*CHANGES, *TRANSACTIONS, *TOPICS, *TIMERS, *GENERAL, "get.stale", "list", "lock"),
+        "memcached's protocol has only the present values of keys that the caller names.",
+    ),
+    Lack(
+        SMALL_CLIENTS,
+        ("get.stale", "get_many", "trim", "reset", "timers", "consume"),
+        "The small clients leave this to [HTTP](http.md).",
+    ),
+    Lack(
+        (HTTP, *SMALL_CLIENTS),
+        ("increment",),
+        "Read the key, and set it on the condition of its version.",
+    ),
+    Lack(
+        (HTTP, *SMALL_CLIENTS),
+        ("lock",),
+        "Run the program under [`Client lock`](kvstore.md#run-a-command-under-a-lock).",
+    ),
+    Lack(
+        (DOTNET, HTTP, *SMALL_CLIENTS),
+        ("list.at",),
+        "Use [`Client export -at`](past.md#what-was-it-then).",
+    ),
+    Lack(
+        (SHELL, DOTNET, *SMALL_CLIENTS),
+        ("watch_position",),
+        "The first watch begins at the present, and its changes have cursors.",
+    ),
+    Lack(
+        (SHELL, DOTNET),
+        ("publish.idempotency_key", "transaction.idempotency_key"),
+        "A [session](wire-protocol.md#sessions) covers the client's retries. To repeat a call yourself, name a "
+        "producer or add a condition.",
+    ),
+    Lack(
+        (HTTP, *SMALL_CLIENTS),
+        ("publish.producer",),
+        "Use an idempotency key.",
+    ),
+    Lack(
+        (KAFKA,),
+        ("publish.idempotency_key", "publish.producer"),
+        "An [idempotent producer](kafka.md#produce-and-consume) covers only its own retries.",
+    ),
+    Lack(
+        (SHELL, DOTNET),
+        ("subscribe",),
+        "A read begins at offsets instead, and can choose messages by their keys.",
+    ),
+    Lack(
+        (DOTNET, KAFKA),
+        ("text_moments", "schedule.text_moments"),
+        "It takes a time or a number in the type of its language.",
+    ),
+    Lack(
+        (PYTHON, ASYNCIO),
+        ("schedule.text_moments",),
+        "It takes a `datetime`.",
+    ),
+    Lack(
+        (SHELL, DOTNET),
+        ("logger",),
+        "It connects to the replicas, and turns to a Logger by itself for what those no longer have.",
+    ),
+]
+
+
+@dataclass(frozen=True)
+class Fault:
+    """A fault that waits for its fix. Its cells still run, and must fail. Without `settings` it concerns all."""
+
+    row: str
+    columns: tuple[str, ...]
+    description: str
+    settings: tuple[str, ...] = ()
+
+
+FAULTS = [
+    Fault(
+        "listing_shows_one_moment",
+        (DOTNET, *SMALL_CLIENTS),
+        "A listing reads each page at its own moment, so it can show half a transaction.",
+    ),
+    Fault(
+        "watch_resumes_at_its_cursor",
+        (DOTNET,),
+        "With a key that is limited to a prefix, a watch cannot begin at a cursor.",
+        settings=("prefix",),
+    ),
+    Fault(
+        "watch_outlasts_fail_over",
+        (DOTNET,),
+        "With such a key, a watch cannot show that it has missed no change in a fail-over.",
+        settings=("prefix",),
+    ),
+]
+
+
+def reason_against(feature: str, column: str) -> str | None:
+    return next((lack.reason for lack in LACKS if column in lack.columns and feature in lack.features), None)
+
+
+def fault_of(row: str, column: str, setting: str) -> Fault | None:
+    for fault in FAULTS:
+        if fault.row == row and column in fault.columns and (not fault.settings or setting in fault.settings):
+            return fault
+    return None

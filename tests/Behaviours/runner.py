@@ -1,0 +1,129 @@
+"""Runs cells on the shared clusters, and judges their outcomes."""
+
+import itertools
+import time
+import traceback
+from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+
+import exceptions
+from clusters import Cluster, SecureCluster, ShardedStore, find_port_shift
+from columns import COLUMNS, HTTP, Adapter
+from operations import NotOffered
+from table import LIMITED_WRITER, SHARDED, Cell, FailOver, Row
+
+# Most cells wait most of the time.
+CELLS_AT_ONCE = 12
+
+PASSED, NOT_OFFERED, KNOWN_FAULT, FAILED = "passed", "not offered", "known fault", "FAILED"
+
+
+@dataclass(frozen=True)
+class Place:
+    row: Row
+    column: str
+    setting: str
+
+    def __str__(self) -> str:
+        return f"{self.row.name}, column {self.column}, setting {self.setting}"
+
+
+@dataclass(frozen=True)
+class Outcome:
+    place: Place
+    verdict: str
+    seconds: float
+    details: str = ""
+
+
+class Runner:
+    """Owns all processes of a run. Call `stop` in any case."""
+
+    def __init__(self, folder: Path) -> None:
+        self.adapters: dict[str, Adapter] = {}
+        self._folder = folder
+        self._numbers = itertools.count(1)
+        self._all_adapters: list[Adapter] = []
+        port_shift = find_port_shift()
+        self._secure = SecureCluster(folder / "secure", port_shift)
+        self._sharded = ShardedStore(folder / "sharded", port_shift)
+
+    def start(self, places: Sequence[Place]) -> None:
+        for name in {HTTP, *(place.column for place in places)}:
+            self.adapters[name] = self.start_adapter(name, COLUMNS[name].command)
+        with ThreadPoolExecutor() as pool:
+            starts = [pool.submit(cluster.start) for cluster in {self._cluster_of(place) for place in places}]
+            for start in starts:
+                start.result()
+        if any(place.setting != SHARDED for place in places):
+            self._secure.access(LIMITED_WRITER)
+
+    def start_adapter(self, name: str, command: tuple[str | Path, ...]) -> Adapter:
+        self._all_adapters.append(Adapter(name, command, self._folder))
+        return self._all_adapters[-1]
+
+    def stop(self) -> None:
+        for adapter in self._all_adapters:
+            adapter.stop()
+        self._secure.stop()
+        self._sharded.stop()
+
+    def empty_cells(self) -> Iterator[str]:
+        """Compares the operations of each adapter with those that exceptions.py leaves to it."""
+        features = {feature for section in exceptions.SECTIONS.values() for feature in section}
+        operations = {feature for feature in features if "." not in feature} - set(exceptions.GENERAL)
+        for name, adapter in self.adapters.items():
+            offered = {operation for operation in operations if not exceptions.reason_against(operation, name)}
+            for operation in offered - adapter.operations():
+                yield f"the adapter {name} lacks {operation}, and exceptions.py does not say why"
+            for operation in adapter.operations() - offered:
+                yield f"the adapter {name} has {operation}, but exceptions.py does not list it as offered"
+
+    def run(self, places: Sequence[Place], adapters: Mapping[str, Adapter] | None = None) -> list[Outcome]:
+        """Runs cells that need no fail-over."""
+        pool = ThreadPoolExecutor(CELLS_AT_ONCE)
+        try:
+            return list(pool.map(lambda place: self._run_cell(place, adapters or self.adapters, None), places))
+        finally:
+            pool.shutdown(wait=False, cancel_futures=True)
+
+    def run_with_fail_over(self, places: Sequence[Place]) -> list[Outcome]:
+        """Runs all these cells at once. It must come last, because the leader is not started again."""
+        if not places:
+            return []
+        fail_over = FailOver(len(places))
+        with ThreadPoolExecutor(len(places)) as pool:
+            outcomes = pool.map(lambda place: self._run_cell(place, self.adapters, fail_over), places)
+            fail_over.run(self._secure)
+            return list(outcomes)
+
+    def _cluster_of(self, place: Place) -> Cluster:
+        return self._sharded if place.setting == SHARDED else self._secure
+
+    def _run_cell(self, place: Place, adapters: Mapping[str, Adapter], fail_over: FailOver | None) -> Outcome:
+        began = time.monotonic()
+        cluster, adapter = self._cluster_of(place), adapters[place.column]
+        cell = Cell(next(self._numbers), place.setting, cluster, adapter, adapters[HTTP], fail_over)
+        verdict, details = judge(place, cell)
+        cell.leave()
+        return Outcome(place, verdict, time.monotonic() - began, details)
+
+
+def judge(place: Place, cell: Cell) -> tuple[str, str]:
+    fault = exceptions.fault_of(place.row.name, place.column, place.setting)
+    try:
+        place.row.check(cell)
+    except NotOffered:
+        if not fault:
+            return NOT_OFFERED, ""
+    except Exception as error:  # noqa: BLE001 - whatever a row raises is its failure
+        frames = [frame for frame in traceback.extract_tb(error.__traceback__) if "/rows/" in frame.filename]
+        details = "".join(traceback.format_list(frames)) + f"  {type(error).__name__}: {error}"[:3000]
+        # A timeout or an adapter's crash says nothing about the fault.
+        is_as_described = fault and not isinstance(error, (OSError, RuntimeError))
+        return KNOWN_FAULT if is_as_described else FAILED, details
+    if fault:
+        return FAILED, f"  this cell does not fail, so remove its fault from exceptions.py: {fault.description}"
+    return PASSED, ""

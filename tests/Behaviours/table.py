@@ -1,0 +1,206 @@
+"""What a row is, and what it gets to work with."""
+
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from datetime import datetime, timezone
+from itertools import count
+from typing import TypeVar
+from urllib.parse import quote
+
+from clusters import ADMINISTRATOR, PATIENCE_SECONDS, Cluster, Grant, SecureCluster, Server, eventually
+from columns import Adapter
+from operations import Client, Refusal, text_of
+
+# The settings in which a row runs.
+ADMIN, PREFIX, LOGGER, SHARDED = "admin", "prefix", "logger", "sharded"
+
+OWN_PREFIX = "app."
+LIMITED_WRITER = Grant("writer", prefixes=(OWN_PREFIX,))
+
+Check = Callable[["Cell"], None]
+C = TypeVar("C", bound=Check)
+
+
+@dataclass(frozen=True)
+class Row:
+    name: str
+    check: Check
+    settings: tuple[str, ...]
+    has_fail_over: bool
+
+
+ROWS: dict[str, Row] = {}
+
+
+def row(*further: str, only: tuple[str, ...] = (ADMIN, PREFIX), fail_over: bool = False) -> Callable[[C], C]:
+    """Adds a row, which runs as an administrator, as a caller with a prefix, and in the further settings."""
+
+    def add(check: C) -> C:
+        assert check.__name__ not in ROWS, f"two rows are called {check.__name__}"
+        ROWS[check.__name__] = Row(check.__name__, check, (*only, *further), fail_over)
+        return check
+
+    return add
+
+
+class FailOver:
+    """One death of the leader, which all cells that need one share."""
+
+    def __init__(self, cells: int) -> None:
+        self._missing = cells
+        self._lock = threading.Lock()
+        self.all_have_arrived = threading.Event()
+        self.is_over = threading.Event()
+
+    def arrive(self) -> None:
+        with self._lock:
+            self._missing -= 1
+            if self._missing == 0:
+                self.all_have_arrived.set()
+
+    def run(self, cluster: SecureCluster) -> None:
+        try:
+            self.all_have_arrived.wait()
+            leader = eventually("there is a leader", cluster.find_leader)
+            # Lets the cells get their calls under way.
+            time.sleep(0.3)
+            leader.kill()
+            eventually("there is a new leader", cluster.find_leader)
+            others = [replica for replica in cluster.replicas if replica is not leader]
+            eventually("the others follow it", lambda: all(replica.get("/readyz") for replica in others))
+        finally:
+            self.is_over.set()
+
+
+class Cell:
+    """A row in one column and one setting.
+
+    Attributes:
+        client: The interface under test. In the setting LOGGER it is connected to the Logger, and cannot write.
+        other: An administrator over HTTP, who sets the scene and looks at the results.
+    """
+
+    def __init__(
+        self, number: int, setting: str, cluster: Cluster, adapter: Adapter, http: Adapter, fail_over: FailOver | None
+    ) -> None:
+        self.column = adapter.name
+        self.setting = setting
+        self.cluster = cluster
+        self._number = number
+        self._adapter = adapter
+        self._fail_over = fail_over
+        self.other = Client(http, cluster.access())
+        self.client = self.caller(LIMITED_WRITER if setting == PREFIX else ADMINISTRATOR)
+
+    def caller(self, grant: Grant) -> Client:
+        """The interface under test with other rights. Each new grant takes a few seconds, so rows should share them."""
+        if self.setting == LOGGER:
+            assert self.cluster.logger
+            return Client(self._adapter, self.cluster.access(grant, at=[self.cluster.logger]), ["logger"])
+        # The first replica is the leader, at which `other` writes.
+        return Client(self._adapter, self.cluster.access(grant, at=self.cluster.replicas[::-1]))
+
+    def name(self, word: str) -> str:
+        """A name within the caller's prefix that no other cell uses, for a key, a topic or a consumer."""
+        return f"{OWN_PREFIX}c{self._number}.{word}"
+
+    def tagged(self, word: str) -> str:
+        """The same, but in a sharded store all such names of a cell are in one slot, as a transaction needs."""
+        return f"{OWN_PREFIX}{{c{self._number}}}.{word}" if self.setting == SHARDED else self.name(word)
+
+    def foreign(self, word: str) -> str:
+        """A name outside the caller's prefix."""
+        return f"foreign.c{self._number}.{word}"
+
+    def await_logger(self, *topics: str) -> None:
+        """Waits until the Logger, if there is one, has all earlier writes and all messages of these topics."""
+        logger, token = self.cluster.logger, self.other.access.token
+        if not logger:
+            return
+        marker = f"markers.c{self._number}"
+        self.other.set(marker, "")
+        at_marker = f"/history?key={marker}&at={self.other.version(marker)}"
+        eventually("the Logger has the log", lambda: logger.get(at_marker, token))
+
+        def ends_at(server: Server, topic: str) -> list[int]:
+            description = server.get(f"/topic/{quote(topic, safe='')}", token) or {"partitions": []}
+            return [partition["end"] for partition in description["partitions"]]
+
+        replica = self.cluster.replicas[0]
+        eventually(
+            "the Logger has the messages",
+            lambda: all(ends_at(logger, topic) == ends_at(replica, topic) for topic in topics),
+        )
+
+    def across_fail_over(self) -> Iterator[int]:
+        """Counts from 0, beginning before the leader is killed and ending after its successor is ready."""
+        fail_over = self._fail_over
+        assert fail_over, "the row needs fail_over=True, and can have only one"
+        yield 0
+        self.leave()
+        fail_over.all_have_arrived.wait(5 * PATIENCE_SECONDS)
+        for number in count(1):
+            is_last = fail_over.is_over.is_set()
+            yield number
+            if is_last:
+                return
+            # An interface that refuses at once must not use up the processor.
+            time.sleep(0.02)
+
+    def leave(self) -> None:
+        """Keeps the fail-over from waiting for this cell any longer."""
+        if self._fail_over:
+            self._fail_over.arrive()
+            self._fail_over = None
+
+
+@dataclass
+class Refused:
+    message: str = ""
+
+
+@contextmanager
+def refused(*codes: str) -> Iterator[Refused]:
+    """Requires that its block is refused with one of these codes. Afterwards the result has the message."""
+    result = Refused()
+    try:
+        yield result
+    except Refusal as refusal:
+        assert refusal.code in codes, f"expected {' or '.join(codes)}, but got {refusal}"
+        result.message = refusal.message
+    else:
+        raise AssertionError(f"expected {' or '.join(codes)}, but the call has succeeded")
+
+
+@contextmanager
+def tolerating(*codes: str) -> Iterator[None]:
+    """Ends its block at a refusal with one of these codes."""
+    try:
+        yield
+    except Refusal as refusal:
+        if refusal.code not in codes:
+            raise
+
+
+def outcome_of(call: Callable[..., object], *arguments: object, **options: object) -> str:
+    """Makes a call, and returns "ok" or the code of its refusal."""
+    try:
+        call(*arguments, **options)
+    except Refusal as refusal:
+        return refusal.code
+    return "ok"
+
+
+def expect(actual: object, expected: object) -> None:
+    assert actual == expected, f"expected {expected!r}, but got {actual!r}"
+
+
+def now() -> str:
+    """The present moment, with a few milliseconds between it and the calls before and after."""
+    time.sleep(0.01)
+    moment = text_of(datetime.now(timezone.utc))
+    time.sleep(0.01)
+    return moment
