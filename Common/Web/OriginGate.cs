@@ -43,7 +43,7 @@ internal static class OriginGate
         if (!isPreflight)
         {
             headers.AccessControlExposeHeaders =
-                $"Retry-After, {LagHeader.Name}, {LanesHeader.Name}, {ClusterGate.Header}";
+                $"Retry-After, {LagHeader.Name}, {ClusterGate.Header}";
             context.Features.Set(new AllowedOrigin());
             return next(context);
         }

@@ -46,7 +46,6 @@ internal static class ReplicaWeb
         return OwnedWebServer.Start(endpoint, replica.Tls, replica.Tokens, replica.Options.HttpOrigins, replica.Loggers,
             [
                 routes => LagHeader.AddTo(routes, replica),
-                LanesHeader.AddTo,
                 routes => ClusterGate.AddTo(routes, replica.View),
                 routes => HealthRoutes.Map(routes, health.Live, health.Ready),
                 routes => routes.MapGetAndHead("/status", context => AnswerStatusAsync(context, replica)),

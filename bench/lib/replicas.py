@@ -94,8 +94,6 @@ class Replicas(harness.Cluster):
 
     def start(self, *flags, doors=()):
         """flags: of every replica. doors: flags such as -http, for which each gets a port."""
-        if self.kind == "Kvstore" and self.programs != BIN:
-            flags += ("-init-newest",)  # otherwise 0.11.0 would be measured at an old command version
         for i in range(self.voters):
             self.add(i, *flags, *(word for flag in doors for word in (flag, f":{self.door(flag, i)}")))
             if i == 0:

@@ -7,7 +7,7 @@ namespace Chorus.Common.Client;
 internal sealed class TopicReading(TopicRequests requests, string name, DeliveryOptions options)
 {
     /// <summary>What has happened to a topic whose offsets no longer fit.</summary>
-    public const string GoneText = "was deleted or restored, or got more partitions before command version 10";
+    public const string GoneText = "was deleted or restored";
 
     private const int SearchedPartitionsAtOnce = 16;
     private const uint SearchPageBytes = 256 << 10;

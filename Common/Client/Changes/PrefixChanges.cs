@@ -141,14 +141,6 @@ internal sealed class PrefixChanges(IShardNetwork network, byte[] prefix, TimeSp
         long askedAtMs = network.NowMs;
         ClientResult result =
             await network.ReadAsync(group, command, new ShardCall(Cancellation: cancellation)).ConfigureAwait(false);
-        if (ReleasedTexts.SaysUnknownQuery(result.Code, result.Message, command))
-        {
-            result = result with
-            {
-                Message = "the server is older than 0.12.0, and cannot serve changes at its client port",
-                Cure = "Upgrade the servers first, and use the Client of their release until then",
-            };
-        }
         return new Reply(after, Math.Max(after.Index.Value, until), askedAtMs, result);
     }
 

@@ -424,11 +424,6 @@ internal static class FindingCatalogue
         "A consumer is behind by three quarters of its topic's age or size, and the cluster has no Logger. A topic "
             + "without consumers counts if it has seven days and 1 GiB, the defaults before command version 10."));
 
-    public static readonly FindingKind DeduplicationShortened = Add(new(
-        "deduplication_shortened", Severity.Notice, FindingSource.Server, "Repeated publishes may be stored twice.",
-        "A cluster before command version 10 has seen 32,768 idempotency keys of publishes within ten minutes, or as "
-            + "many named producers within seven days. It forgets the oldest early."));
-
     public static readonly FindingKind HardLinksRefused = Add(new(
         "hard_links_refused", Severity.Notice, FindingSource.Server, "A replica writes large batches twice.",
         "The file system of a replica has refused a hard link to its log, which about halves the speed of large "

@@ -25,10 +25,6 @@ internal readonly ref struct ProcessFrame(ProcessMark mark, StartHistory history
     private const int WallShift = 18;
     private const long WallMsMax = (1L << 46) - 1;
 
-    // A replica of 0.11.0 sends its history only to processes whose numbers have these top bits.
-    private const ulong Tag = 0xC4_0A_03UL << 40;
-    private const ulong RandomBits = (1UL << 40) - 1;
-
     /// <summary>Which process sends.</summary>
     public ProcessMark Mark { get; } = mark;
 
@@ -43,9 +39,6 @@ internal readonly ref struct ProcessFrame(ProcessMark mark, StartHistory history
 
     /// <summary>The sender's wall clock, in microseconds since 1970; 0: unknown.</summary>
     public long WallMicros { get; init; }
-
-    /// <summary>Makes the number of a process from random bits.</summary>
-    public static ulong ProcessNumber(ulong random) => Tag | (random & RandomBits);
 
     /// <summary>Reads a frame of either version; false if it is neither.</summary>
     public static bool TryDecode(ReadOnlySpan<byte> bytes, out ProcessFrame frame)

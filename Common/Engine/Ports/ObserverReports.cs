@@ -64,7 +64,7 @@ internal readonly record struct ObserverReport(
     /// <summary>A bit for each kind of finding that it has (<c>ReportedFindings</c>).</summary>
     internal ulong Findings { get; init; }
 
-    /// <summary>Which messages it keeps beyond those of the replicas; unknown before 0.12.0.</summary>
+    /// <summary>Which messages it keeps beyond those of the replicas.</summary>
     internal HistoryReport History { get; init; }
 }
 

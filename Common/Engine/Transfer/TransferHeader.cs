@@ -115,7 +115,7 @@ internal readonly record struct TransferHeader
     /// </summary>
     internal bool IsDemanded { get; init; }
 
-    /// <summary>Whether it repeats the last report without its gaps, which 0.11.0 cannot read. Report.</summary>
+    /// <summary>Whether it repeats the last report without its gaps, as Loggers of 0.12.0 do. Report.</summary>
     public bool IsRepeat { get; init; }
 
     /// <summary>Writes the header.</summary>

@@ -80,10 +80,7 @@ internal static class TransferRequests
         name.CopyTo(body);
         for (int at = 0; at < gaps.Count; at++)
             gaps[at].Encode(body.AsSpan(name.Length + 1 + (at * ReportedGap.SizeBytes)));
-        bool isSent = transport.TrySend(address, frame, body);
-        (header with { IsRepeat = true }).Encode(frame);
-        transport.TrySend(address, frame, name);
-        return isSent;
+        return transport.TrySend(address, frame, body);
     }
 
     /// <summary>Reads the body of a report; false if it is not valid. The gaps are null if it has none.</summary>

@@ -17,8 +17,6 @@ internal static class ReplicaFindings
         "If this node has started without its volume, stop it and start it with its data; what clients have written to "
         + "it meanwhile is not in that data. Otherwise stop the callers, or correct their -join and -peer";
 
-    private const string DeduplicationCure = "Finish the upgrade with Client command-version 10 -yes";
-
     private const double QuotaReachedShare = 0.95;
     private const long UnheardMicrosMax = 2_500_000;
     private const long MemberStallMicrosMax = 10_000_000;
@@ -175,22 +173,6 @@ internal static class ReplicaFindings
         {
             foreach (Finding finding in TransactionFindings.Of(transactions))
                 yield return finding;
-        }
-        if (leads && topics.HasIdempotencyWindowMicros)
-        {
-            yield return FindingCatalogue.DeduplicationShortened.Of(
-                "so many publishes have an idempotency key that the cluster remembers only those of the last "
-                    + $"{FindingText.Duration(topics.IdempotencyWindowMicros)}, instead of ten minutes; a later "
-                    + "repeat is stored twice",
-                DeduplicationCure);
-        }
-        if (leads && topics.HasProducerWindowMicros)
-        {
-            yield return FindingCatalogue.DeduplicationShortened.Of(
-                "there are so many named producers that the cluster remembers only those of the last "
-                    + $"{FindingText.Duration(topics.ProducerWindowMicros)}, instead of seven days; a later repeat "
-                    + "is stored twice",
-                DeduplicationCure);
         }
         if (topics.MissingBytes > 0)
         {

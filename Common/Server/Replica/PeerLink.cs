@@ -47,7 +47,7 @@ internal sealed class PeerLink
     }
 
     /// <summary>Number of this process, by which others tell it from one on a copy of its data directory.</summary>
-    public ulong Process => ProcessFrame.ProcessNumber(~_options.Seed);
+    public ulong Process => ~_options.Seed;
 
     /// <summary>The clock whose wall time the messages carry; null: they carry none.</summary>
     public IClock? Clock { get; init; }

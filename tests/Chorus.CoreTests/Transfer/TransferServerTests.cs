@@ -251,7 +251,7 @@ public sealed class TransferServerTests : TransferFixture
     }
 
     [Fact]
-    public void The_gaps_of_a_report_outlast_its_repeat_for_older_replicas()
+    public void The_gaps_of_a_report_outlast_the_repeat_that_an_older_Logger_sends()
     {
         _source.Append(30);
         var member = new Chorus.Raft.Member(new NodeId("log0"), 7, MemberKind.Observer, "", "");
@@ -259,6 +259,15 @@ public sealed class TransferServerTests : TransferFixture
 
         TransferRequests.TrySendReport(
             _pair, Here, LogTestOptions.Cluster, member.Id, 7, _source.HeaderAt(20), new LogIndex(9), 10, gaps: gaps);
+        byte[] repeat = new byte[TransferHeader.SizeBytes];
+        new TransferHeader
+        {
+            Type = TransferMessageType.Report,
+            ClusterId = LogTestOptions.Cluster,
+            Stream = 7,
+            IsRepeat = true,
+        }.Encode(repeat);
+        _pair.TrySend(Here, repeat, "log0"u8);
         _source.Server.DoWork();
 
         Assert.Equal(gaps, _source.Source.Reports!.Find(member)!.Value.Gaps);

@@ -161,7 +161,7 @@ public sealed class StartHistoryTests
     {
         MemoryStorage storage = StorageOf(bytes);
         using HardStateFile file = HardStateFile.Open(storage, out _);
-        (ulong process, ulong found) = (ProcessFrame.ProcessNumber(++_processes), file.Sequence);
+        (ulong process, ulong found) = (++_processes, file.Sequence);
         file.Note(new StartNotes(process, []) { HasHadLeader = hasLeader, RejoinTerm = new Term(rejoinTerm) });
         HardState state = file.Recovered;
         file.Save(state);

@@ -128,30 +128,6 @@ public sealed class TopicStateTests
         Assert.Equal((uint)skipped, Write(step).Results[0].Skipped);
     }
 
-    [Theory]
-    [InlineData(false, 10, "60 s, instead of ten minutes")]
-    [InlineData(true, 7 * 24 * 60, "60 s, instead of seven days")]
-    public void Producers_that_are_forgotten_early_are_reported(bool isLasting, int minutes, string text)
-    {
-        for (int i = 1; i < Producers.FreeCount; i++)
-            Write(new TopicStep(Publish($"p{i}", 1)) { Lasting = isLasting });
-        Assert.Empty(FindingsAfter(1));
-
-        Write(new TopicStep(Publish("last", 1)) { Lasting = isLasting });
-
-        Assert.Contains(text, Assert.Single(FindingsAfter(1)).Message);
-        Assert.Empty(FindingsAfter(minutes));
-
-        IReadOnlyList<Finding> FindingsAfter(int passedMinutes)
-        {
-            var summary = new TopicSummary();
-            DateTimeOffset now = DateTimeOffset.FromUnixTimeMilliseconds(_timeMicros / 1_000).AddMinutes(passedMinutes);
-            TopicSummaries.AddShortenedWindows(summary, _store.Topics.Producers, now);
-            var status = new Status { Role = "leader", Leader = "a", Topics = summary.ToByteString() };
-            return StatusFindings.Of(status.Examined());
-        }
-    }
-
     [Fact]
     public void The_file_of_a_partition_that_is_still_to_come_is_not_trimmed()
     {

@@ -50,17 +50,6 @@ public sealed class ConsistentListingTests : IDisposable
     }
 
     [Fact]
-    public async Task A_server_of_the_last_release_is_refused_instead_of_exporting_half_a_transaction()
-    {
-        var changes = new PrefixChanges(new OldServer(), [], TimeSpan.FromSeconds(1));
-
-        ClientException refusal = await Assert.ThrowsAsync<ClientException>(
-            async () => await changes.FollowAsync(default, null, _ => { }, default).FirstAsync());
-
-        Assert.Contains("Upgrade the servers first", refusal.Result.Cure, StringComparison.Ordinal);
-    }
-
-    [Fact]
     public async Task In_a_sharded_store_every_transaction_is_whole_and_a_watch_has_every_change()
     {
         await FillAsync("{a}");
@@ -140,26 +129,5 @@ public sealed class ConsistentListingTests : IDisposable
     {
         for (int i = 10; i < 10 + Keys; i++)
             (await _client.EditAsync([Put($"{prefix}{i}", Filler)])).EnsureAnswered();
-    }
-
-    /// <summary>Responds to a query as 0.11.0 does to one without a key that it does not know.</summary>
-    private sealed class OldServer : IShardNetwork
-    {
-        public long NowMs => 0;
-
-        public ValueTask<ClientResult> ReadAsync(ShardGroup? group, ReadOnlyMemory<byte> query, ShardCall call) =>
-            new(new ClientResult(Code.BadRequest, default, 0, "the key is empty: it must have at least one byte", ""));
-
-        public ValueTask<ClientResult> WriteAsync(ShardGroup? group, ReadOnlyMemory<byte> command, ShardCall call) =>
-            throw new NotSupportedException();
-
-        public ValueTask<ClientResult> StatusAsync(ShardGroup? group, ShardCall call) =>
-            throw new NotSupportedException();
-
-        public Task DelayAsync(long ms, CancellationToken cancellation) => Task.CompletedTask;
-
-        public void Learn(ShardLayout layout)
-        {
-        }
     }
 }

@@ -39,8 +39,6 @@ internal static class FindingConditions
         ["descriptors_low"] = scene => scene.FollowerFacts = new() { Process = new() { DescriptorShare = 0.8 } },
         ["streams_refused"] = scene => scene.FollowerFacts = new() { Process = new() { HasRefusedStreams = true } },
         ["streams_near_limit"] = scene => scene.FollowerFacts = new() { Process = new() { StreamShare = 0.8 } },
-        ["deduplication_shortened"] = scene =>
-            scene.Leader.Topics = new TopicSummary { IdempotencyWindowMicros = 9_000_000 }.ToByteString(),
         ["hard_links_refused"] = scene =>
             scene.Follower.Topics = new TopicSummary { LinkRefused = true }.ToByteString(),
         ["logger_outdated"] = scene => scene.Replicas.Values.ToList().ForEach(one => one.Version = "0.8.0"),

@@ -125,7 +125,6 @@ internal sealed class SettleRoutes(KvClient store, TopicRequests requests, JobPa
             .ConfigureAwait(false);
         string error = JobErrors.OfDownload(request.Fields.Text("error") ?? NoCause);
         int released = 0;
-        // A replica of 0.11.0 lists all open jobs, of which the SETTLE then leaves those of other takes alone.
         foreach (JobReceipt[] part in receipts.Chunk(JobRules.CountMax))
         {
             foreach (JobReceipt receipt in part)

@@ -522,7 +522,6 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         TopicSummary summary = TopicSummaries.Of(_census, _state, _store, _repair.FetchedTotal, reservedBytes);
         summary.Transactions =
             _state.Transactions.Activity.Describe(_state.Transactions, logTime.ToUnixTimeMilliseconds() * 1_000);
-        TopicSummaries.AddShortenedWindows(summary, _state.Producers, logTime);
         return Timers.AddTo(summary);
     }
 

@@ -57,16 +57,6 @@ internal static class TopicSummaries
         return summary;
     }
 
-    /// <summary>Adds for how long repeated publishes are recognized, if that is shorter than usual.</summary>
-    public static void AddShortenedWindows(TopicSummary summary, Producers producers, DateTimeOffset logTime)
-    {
-        long nowMicros = logTime.ToUnixTimeMilliseconds() * 1_000;
-        if (producers.ShortenedWindowMicros(isLasting: false, nowMicros) is { } briefMicros)
-            summary.IdempotencyWindowMicros = briefMicros;
-        if (producers.ShortenedWindowMicros(isLasting: true, nowMicros) is { } lastingMicros)
-            summary.ProducerWindowMicros = lastingMicros;
-    }
-
     /// <summary>The consumers for a summary. A busy one must not displace one that an alert is about.</summary>
     public static IEnumerable<ConsumerLag> Listed(IEnumerable<ConsumerLag> all, DateTimeOffset now) => all
         .OrderByDescending(consumer => UrgencyOf(consumer, now)).ThenByDescending(BacklogOf)

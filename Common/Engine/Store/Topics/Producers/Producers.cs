@@ -115,16 +115,6 @@ internal sealed class Producers(TopicState topics, TopicDigest digest)
         Expire(_lasting, timeMicros - LastingMicros);
     }
 
-    /// <summary>The age of a list's oldest entry if its limit, and not time, drops entries; otherwise null.</summary>
-    public long? ShortenedWindowMicros(bool isLasting, long nowMicros)
-    {
-        LinkedList<Entry> list = isLasting ? _lasting : _brief;
-        if (KeepsAll || list.Count < FreeCount)
-            return null;
-        long ageMicros = Math.Max(0, nowMicros - list.First!.Value.State.TimeMicros);
-        return ageMicros < (isLasting ? LastingMicros : BriefMicros) ? ageMicros : null;
-    }
-
     /// <summary>Drops the entries of a topic.</summary>
     public void Forget(Topic topic)
     {
