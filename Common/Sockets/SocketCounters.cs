@@ -33,11 +33,15 @@ internal sealed class SocketCounters
             case SocketEventKind.HandshakeFailed:
                 Interlocked.Increment(ref _gone);
                 break;
-            case SocketEventKind.HandshakeFailedProtocol or SocketEventKind.HandshakeFailedAuthentication:
+            case SocketEventKind.HandshakeFailedProtocol or SocketEventKind.HandshakeFailedAuthentication
+                or SocketEventKind.HandshakeFailedType:
                 Interlocked.Increment(ref _foreign);
                 break;
             case SocketEventKind.AcceptFailed:
                 Interlocked.Increment(ref _notTaken);
+                break;
+            case SocketEventKind.Oversized:
+                CountCut();
                 break;
             case SocketEventKind.Forged:
                 Interlocked.Increment(ref _forged);

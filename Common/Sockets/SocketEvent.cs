@@ -7,22 +7,29 @@ namespace Chorus.Common.Messaging;
 /// <param name="Value">A descriptor or error number, by kind.</param>
 internal readonly record struct SocketEvent(SocketEventKind Kind, int Value)
 {
+    /// <summary>The address of a peer that this side has refused, if it is known.</summary>
+    public string? Peer { get; init; }
+
+    /// <summary>Whether a frame of an encrypted connection was refused. The connection ends next.</summary>
+    public bool IsBadFrame => Kind is SocketEventKind.Forged or SocketEventKind.Oversized;
+
     /// <summary>Whether a connection cannot come to stand, or stay, without somebody doing something.</summary>
-    public bool IsTrouble => Kind
+    public bool IsTrouble => IsBadFrame || Kind
         is SocketEventKind.HandshakeFailed or SocketEventKind.HandshakeFailedProtocol
         or SocketEventKind.HandshakeFailedAuthentication or SocketEventKind.AcceptFailed
-        or SocketEventKind.BindFailed or SocketEventKind.Forged;
+        or SocketEventKind.BindFailed or SocketEventKind.HandshakeFailedType;
 
     /// <summary>
     /// Whether it shows that the other side is a socket to which this one cannot speak, such as a feed, or no ZeroMQ at
     /// all. A driver may only say that a connection broke which never stood.
     /// </summary>
     /// <param name="before">What happened on the connection before.</param>
-    public bool IsMismatch(SocketEventKind before) => Kind == SocketEventKind.HandshakeFailedProtocol
+    public bool IsMismatch(SocketEventKind before) =>
+        Kind is SocketEventKind.HandshakeFailedProtocol or SocketEventKind.HandshakeFailedType
         || (Kind == SocketEventKind.Disconnected
             && before is not (SocketEventKind.HandshakeSucceeded or SocketEventKind.HandshakeFailed
                 or SocketEventKind.HandshakeFailedProtocol or SocketEventKind.HandshakeFailedAuthentication
-                or SocketEventKind.Forged));
+                or SocketEventKind.HandshakeFailedType or SocketEventKind.Forged or SocketEventKind.Oversized));
 
     /// <summary>The event as a sentence for people.</summary>
     /// <param name="endpoint">The other side's address, or for a listening socket its own.</param>
@@ -51,6 +58,11 @@ internal readonly record struct SocketEvent(SocketEventKind Kind, int Value)
         SocketEventKind.Forged =>
             $"closed an encrypted connection at {endpoint}, because a frame was changed, repeated or removed on its "
                 + "way: check the network, and any proxy between the two sides",
+        SocketEventKind.Oversized =>
+            $"closed an encrypted connection at {endpoint}, because a frame is longer than the limit: send less at "
+                + "once, or check the network, which may have changed its length",
+        SocketEventKind.HandshakeFailedType =>
+            $"the ZeroMQ handshake at {endpoint} failed: that port has another purpose, so check the address",
         _ => string.Create(CultureInfo.InvariantCulture, $"event {(int)Kind} on {endpoint}"),
     };
 
@@ -109,6 +121,12 @@ internal enum SocketEventKind
     /// <summary>The other side refused the key.</summary>
     HandshakeFailedAuthentication = 0x4000,
 
-    /// <summary>After the handshake of CURVE, a frame failed to open. The connection ends next.</summary>
+    /// <summary>After the handshake of CURVE, a frame is malformed or has failed to open.</summary>
     Forged = 0x8000,
+
+    /// <summary>After the handshake of CURVE, a frame's header announces more than the limit.</summary>
+    Oversized = 0x10000,
+
+    /// <summary>The CURVE keys are right, but the other side is a socket to which this one cannot speak.</summary>
+    HandshakeFailedType = 0x20000,
 }

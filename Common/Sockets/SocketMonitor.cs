@@ -12,7 +12,8 @@ internal sealed class SocketMonitor : IDisposable
     private const SocketEventKind Watched =
         SocketEventKind.HandshakeSucceeded | SocketEventKind.Disconnected | SocketEventKind.HandshakeFailed |
         SocketEventKind.HandshakeFailedProtocol | SocketEventKind.HandshakeFailedAuthentication |
-        SocketEventKind.AcceptFailed | SocketEventKind.BindFailed | SocketEventKind.Accepted | SocketEventKind.Forged;
+        SocketEventKind.AcceptFailed | SocketEventKind.BindFailed | SocketEventKind.Accepted |
+        SocketEventKind.HandshakeFailedType | SocketEventKind.Forged | SocketEventKind.Oversized;
 
     // Where a name has several addresses, the next one is tried as soon as one refuses.
     private const SocketEventKind WatchedWithRefusals = Watched | SocketEventKind.ConnectRetried;

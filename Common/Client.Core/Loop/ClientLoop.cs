@@ -341,7 +341,7 @@ internal sealed class ClientLoop
             {
                 connection.Objection = objection;
             }
-            else if (happened.Kind == SocketEventKind.Forged)
+            else if (happened.IsBadFrame)
             {
                 MessagingLog.ConnectionTrouble(_logger, happened.Sentence(connection.Endpoint));
             }

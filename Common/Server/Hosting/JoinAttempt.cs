@@ -82,6 +82,10 @@ internal sealed class JoinAttempt : IDisposable
                     Refusal = ChorusException.Failed("key_refused", objection.Message, objection.Cure);
                 Trouble = $"{objection.Message}. {objection.Cure}";
             }
+            else if (happened.IsBadFrame)
+            {
+                Trouble = happened.Sentence(_target);
+            }
             else if (fault is null && happened.IsMismatch(before))
             {
                 throw NotJoinSocket(_target, happened.Kind == SocketEventKind.HandshakeFailedProtocol);

@@ -191,16 +191,11 @@ internal sealed class ListenerWatch : IDisposable
             return;
         if (happened.Kind == SocketEventKind.Disconnected)
             _meter.Remove(happened.Value);
-        if (happened.Kind is SocketEventKind.HandshakeFailedProtocol or SocketEventKind.Forged)
-        {
-            string caller = _socket.Direct?.RefusedPeer is { } peer ? $"refused {peer}: " : "";
-            if (_told.Tell((int)happened.Kind, nowMs, caller + happened.Sentence(_endpoint)) is { } told)
-                MessagingLog.ConnectionTrouble(_logger, told);
-        }
         // Health checks connect and go, every few seconds and for ever.
-        else if (happened.IsTrouble && happened.Kind != SocketEventKind.HandshakeFailed)
+        if (happened.IsTrouble && happened.Kind != SocketEventKind.HandshakeFailed)
         {
-            if (_told.Tell((int)happened.Kind, nowMs, happened.Sentence(_endpoint)) is { } told)
+            string caller = happened.Peer is { } peer ? $"refused {peer}: " : "";
+            if (_told.Tell((int)happened.Kind, nowMs, caller + happened.Sentence(_endpoint)) is { } told)
                 MessagingLog.ConnectionTrouble(_logger, told);
         }
         else if (_logger.IsEnabled(LogLevel.Debug))

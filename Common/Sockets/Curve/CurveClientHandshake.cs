@@ -94,10 +94,14 @@ internal sealed class CurveClientHandshake(byte[] publicKey, byte[] secretKey, b
         return new HandshakeStep.Continued { Reply = [.. Initiate, .. cookie, .. field] };
     }
 
+    // The name, and a reason with its length.
+    private static bool IsError(ReadOnlySpan<byte> command) =>
+        command.StartsWith(Error) && command[Error.Length..] is [var length, .. var reason] && length == reason.Length;
+
     private HandshakeStep? TakeReady(ReadOnlySpan<byte> command)
     {
         using BoxKey sessionKey = _sessionKey!;
-        if (command.SequenceEqual(Denial))
+        if (IsError(command))
             return new HandshakeStep.Denied();
         if (command.Length < ReadyBytesMin || !command.StartsWith(Ready))
             return null;

@@ -48,6 +48,8 @@ internal static class CurveFormat
 
     internal static ReadOnlySpan<byte> Message => "\u0007MESSAGE"u8;
 
+    internal static ReadOnlySpan<byte> Error => "\u0005ERROR"u8;
+
     /// <summary>The command ERROR for a key that is not admitted. Libraries know the reason from RFC 27.</summary>
     internal static ReadOnlySpan<byte> Denial => "\u0005ERROR\u0003400"u8;
 

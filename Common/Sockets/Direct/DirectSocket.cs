@@ -6,7 +6,8 @@ namespace Chorus.Common.Messaging;
 /// <summary>
 /// A socket that speaks ZeroMQ's protocol itself, over TCP connections that never wait. What is sent is written at once
 /// by the thread that sends it; what comes is read by whoever waits in the <see cref="Poller"/> that holds the socket,
-/// or else by <see cref="ReactorThread"/>. In a context with keys, every connection speaks CURVE. Linux only.
+/// or else by <see cref="ReactorThread"/>. Linux only. In a context with keys, every connection speaks CURVE, and
+/// another thread seals and writes what exceeds the <see cref="CipherBudget"/>.
 /// </summary>
 internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
 {
@@ -97,9 +98,6 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
 
     // It is the poller's.
     public int Descriptor => -1;
-
-    /// <summary>The address of the last peer that was refused.</summary>
-    internal string? RefusedPeer { get; set; }
 
     // Without the lock, because every wait asks every socket. Another thread that adds a message wakes the reactor
     // afterwards, and only the owner takes one.
@@ -363,7 +361,7 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
             if (_lingersUntilMs != long.MaxValue && (nowMs >= _lingersUntilMs || !HasUnsent))
             {
                 Close(static _ => true);
-                Reactor.Remove(this);
+                Retire();
                 return;
             }
 
@@ -403,7 +401,8 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
     }
 
     /// <summary>Tells the monitor.</summary>
-    internal void Tell(SocketEventKind kind, int value) => _told?.Add(new SocketEvent(kind, value));
+    internal void Tell(SocketEventKind kind, int value, string? peer = null) =>
+        _told?.Add(new SocketEvent(kind, value) { Peer = peer });
 
     /// <summary>A connection came in.</summary>
     internal void Accept(string address, int descriptor)
@@ -475,7 +474,6 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
     /// <summary>Closes everything; what waits to be sent may go on for as long as the socket lingers.</summary>
     public void Dispose()
     {
-        _context.Gate?.Remove(this);
         lock (Gate)
         {
             _told = null;
@@ -493,7 +491,7 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
 
         if (_lingersUntilMs == long.MaxValue)
         {
-            Reactor.Remove(this);
+            Retire();
             return;
         }
 
@@ -504,10 +502,20 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
 
     private bool HasUnsent => _wires.Exists(static wire => wire.HasUnsent);
 
+    // Its last connection has ended.
+    private void Retire()
+    {
+        _context.Gate?.Remove(this);
+        Reactor.Remove(this);
+    }
+
     private Keyring? UseKeys()
     {
-        if (_context.Keys is not null)
-            Libsodium.Require();
+        if (_context.Keys is null)
+            return null;
+        Libsodium.Require();
+        WorkQueue.Handshakes.Start();
+        WorkQueue.Ciphers.Start();
         return Keys = _context.Keys;
     }
 
@@ -571,7 +579,10 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
         if (_isPolled)
         {
             Reactor.Enter();
-            Reactor.Turn(isThere() ? 0 : leftMs * 1_000);
+            bool isDone;
+            lock (Gate)
+                isDone = isThere();
+            Reactor.Turn(isDone ? 0 : leftMs * 1_000);
             Reactor.Leave();
             return true;
         }

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Buffers.Binary;
+using System.Text;
 
 namespace Chorus.Common.Messaging;
 
@@ -129,6 +130,18 @@ internal static class FrameFormat
         {
         }
         return metadata.IsEmpty;
+    }
+
+    /// <summary>The last value of a property; empty if there is none.</summary>
+    internal static ReadOnlySpan<byte> ValueOf(ReadOnlySpan<byte> metadata, ReadOnlySpan<byte> wanted)
+    {
+        ReadOnlySpan<byte> found = default;
+        while (TryReadProperty(ref metadata, out ReadOnlySpan<byte> name, out ReadOnlySpan<byte> value))
+        {
+            if (Ascii.EqualsIgnoreCase(name, wanted))
+                found = value;
+        }
+        return found;
     }
 
     /// <summary>Takes the next property of metadata. A malformed one is left there.</summary>

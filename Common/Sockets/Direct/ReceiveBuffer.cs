@@ -12,6 +12,7 @@ internal sealed class ReceiveBuffer(int descriptor)
     // Whoever has so many bytes waiting in whole messages is read further when some of them are taken.
     private const int WaitingBytesMax = 256 << 10;
 
+    private const int SmallReadBytes = 1 << 10;
     private const int ReadBytesMin = 64 << 10;
     private const int ReadBytesMax = 1 << 20;
     private const int UnfinishedBytesMax = 1 << 29;
@@ -76,6 +77,14 @@ internal sealed class ReceiveBuffer(int descriptor)
         if (_bytes.Length - _end < missing)
             MoveToFront(missing);
         return _bytes.AsSpan(_end, missing);
+    }
+
+    /// <summary>Makes room for a handshake, so that a stranger gets little more memory than it has sent.</summary>
+    internal Span<byte> SmallRoom()
+    {
+        if (_bytes.Length - _end < SmallReadBytes / 2)
+            MoveToFront(SmallReadBytes);
+        return _bytes.AsSpan(_end);
     }
 
     /// <summary>Notes what was read into the room.</summary>

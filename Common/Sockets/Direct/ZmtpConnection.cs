@@ -1,5 +1,4 @@
 using System.Net;
-using System.Text;
 
 namespace Chorus.Common.Messaging;
 
@@ -16,6 +15,10 @@ internal sealed class ZmtpConnection : IWatched
     private const int CommandBytesMax = 8 << 10;
     private const int DeniedStatus = 400;
     private const int PingContextBytesMax = 16;
+
+    // With keys, so many bytes of an unfinished frame are a sign of life. Fewer may be pongs behind a damaged length.
+    private const int PartBytesMin = 256;
+
     private const int UnreadBytesAtOnce = 4 << 10;
     private const int UnreadPartsMax = 16;
 
@@ -29,6 +32,7 @@ internal sealed class ZmtpConnection : IWatched
     private long _untilMs = long.MaxValue;
     private int _pauseMs;
     private long _heardAtMs;
+    private long _heardPosition;
     private long _askedAtMs;
     // Positions in the outgoing stream: of the last ping, and up to where the other side had received at the last look.
     private long _pingPosition;
@@ -89,6 +93,9 @@ internal sealed class ZmtpConnection : IWatched
     internal long Chosen { get; set; }
 
     internal bool IsClosed => _state == WireState.Closed;
+
+    /// <summary>Whether there is a TCP connection at the moment.</summary>
+    internal bool IsOpen => _descriptor >= 0;
 
     /// <summary>Whether the other side has greeted.</summary>
     internal bool Stands => _state == WireState.Standing;
@@ -319,7 +326,7 @@ internal sealed class ZmtpConnection : IWatched
         // The buffer belongs to another thread.
         if (IsOpening)
             return;
-        int count = LinuxSockets.Read(_descriptor, _received.Room());
+        int count = LinuxSockets.Read(_descriptor, Stands ? _received.Room() : _received.SmallRoom());
         if (count <= 0)
         {
             _received.Tidy();
@@ -328,8 +335,9 @@ internal sealed class ZmtpConnection : IWatched
             return;
         }
 
-        (_heardAtMs, _askedAtMs, _hasHeard) = (Environment.TickCount64, 0, true);
         BytesRead += count;
+        if (_sealedInput is null || BytesRead - _heardPosition >= PartBytesMin)
+            NoteSignOfLife();
         _received.Add(count);
         if (_state == WireState.Greeting && !TakeGreeting())
             return;
@@ -346,6 +354,9 @@ internal sealed class ZmtpConnection : IWatched
 
         GoOn();
     }
+
+    internal void NoteSignOfLife() =>
+        (_heardAtMs, _heardPosition, _askedAtMs, _hasHeard) = (Environment.TickCount64, BytesRead, 0, true);
 
     /// <summary>Obeys the commands that have come into the inlet, and tells the socket of whole messages.</summary>
     internal void TakeFrames()
@@ -412,7 +423,6 @@ internal sealed class ZmtpConnection : IWatched
             if (header == 0 || length > unseen.Length - header)
             {
                 _received.Tidy();
-                _received.Shrink();
                 return;
             }
 
@@ -441,10 +451,16 @@ internal sealed class ZmtpConnection : IWatched
             return;
         }
 
+        if (step is HandshakeStep.Established { PeerMetadata: var told } && !IsWellFormed(told))
+            step = new HandshakeStep.Failed();
         if (step.Reply.Length > 0 && !TryWriteWhole(FrameFormat.CommandFrame(step.Reply)))
             return;
         switch (step)
         {
+            // After READY, so that the client too can see that it has called the wrong port.
+            case HandshakeStep.Established { PeerMetadata: var metadata } when !_socket.Understands(TypeIn(metadata)):
+                Refuse(SocketEventKind.HandshakeFailedType);
+                break;
             case HandshakeStep.Established { PeerMetadata: var metadata }:
                 if (!Introduce(metadata))
                     Refuse();
@@ -474,23 +490,22 @@ internal sealed class ZmtpConnection : IWatched
         return true;
     }
 
-    private bool Introduce(ReadOnlySpan<byte> properties)
-    {
-        ReadOnlySpan<byte> type = default;
-        ReadOnlySpan<byte> identity = default;
-        while (FrameFormat.TryReadProperty(ref properties, out ReadOnlySpan<byte> name, out ReadOnlySpan<byte> value))
-        {
-            if (Ascii.EqualsIgnoreCase(name, "Socket-Type"u8))
-                type = value;
-            else if (Ascii.EqualsIgnoreCase(name, "Identity"u8))
-                identity = value;
-        }
+    private static ReadOnlySpan<byte> TypeIn(ReadOnlySpan<byte> metadata) =>
+        FrameFormat.ValueOf(metadata, "Socket-Type"u8);
 
-        if (!properties.IsEmpty || identity.Length > byte.MaxValue || !_socket.Understands(type))
+    private static ReadOnlySpan<byte> IdentityIn(ReadOnlySpan<byte> metadata) =>
+        FrameFormat.ValueOf(metadata, "Identity"u8);
+
+    private static bool IsWellFormed(ReadOnlySpan<byte> metadata) =>
+        FrameFormat.AreProperties(metadata) && IdentityIn(metadata).Length <= byte.MaxValue;
+
+    private bool Introduce(ReadOnlySpan<byte> metadata)
+    {
+        if (!IsWellFormed(metadata) || !_socket.Understands(TypeIn(metadata)))
             return false;
         _state = WireState.Standing;
         (_untilMs, _pauseMs) = (long.MaxValue, 0);
-        if (!_socket.TryJoin(this, identity))
+        if (!_socket.TryJoin(this, IdentityIn(metadata)))
             return false;
         if (_socket.Settings.HeartbeatIntervalMs > 0)
             _socket.TendAt(_heardAtMs + _socket.Settings.HeartbeatIntervalMs);
@@ -610,22 +625,17 @@ internal sealed class ZmtpConnection : IWatched
             _outlet.Written(count);
     }
 
-    /// <summary>Ends the connection, because the other side has violated the protocol or a limit.</summary>
-    internal void Refuse()
+    /// <summary>Ends the connection, and tells the monitor why.</summary>
+    internal void Refuse(SocketEventKind why)
     {
-        if (!Stands)
-        {
-            _socket.RefusedPeer = TcpConnection.PeerOf(_descriptor);
-            FailHandshake(SocketEventKind.HandshakeFailedProtocol, _descriptor);
-        }
+        _socket.Tell(why, _descriptor, TcpConnection.PeerOf(_descriptor));
         Drop(isProtocol: true);
     }
 
-    /// <summary>Ends the connection, because a frame was not the next one that the other side has sealed.</summary>
-    internal void RefuseForgery()
+    private void Refuse()
     {
-        _socket.RefusedPeer = TcpConnection.PeerOf(_descriptor);
-        _socket.Tell(SocketEventKind.Forged, _descriptor);
+        if (!Stands)
+            FailHandshake(SocketEventKind.HandshakeFailedProtocol, _descriptor);
         Drop(isProtocol: true);
     }
 
@@ -640,11 +650,11 @@ internal sealed class ZmtpConnection : IWatched
     // the expected one says nothing, and only ends the connection.
     private void FailHandshake(SocketEventKind how, int value)
     {
-        _socket.Tell(how, value);
+        _socket.Tell(how, value, how == SocketEventKind.HandshakeFailed ? null : TcpConnection.PeerOf(_descriptor));
         if (Target is null || _handshake is null)
             return;
         _socket.Keys!.BeginRefresh();
-        if (how != SocketEventKind.HandshakeFailedAuthentication)
+        if (!_handshake.HasPeerBegun)
             _socket.ServerKeyTurn = (_serverKeyTurn + 1) % _socket.Keys.ServerKeys.Count;
     }
 

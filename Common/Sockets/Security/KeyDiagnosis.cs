@@ -72,7 +72,7 @@ internal sealed class KeyDiagnosis(ZmqContext context, Endpoint server)
                 _failures = null;
                 break;
             case SocketEventKind.HandshakeFailed or SocketEventKind.HandshakeFailedProtocol
-                or SocketEventKind.HandshakeFailedAuthentication:
+                or SocketEventKind.HandshakeFailedAuthentication or SocketEventKind.HandshakeFailedType:
                 Failed(happened, nowMs);
                 break;
         }
@@ -118,7 +118,8 @@ internal sealed class KeyDiagnosis(ZmqContext context, Endpoint server)
             $"Name the keyring of its cluster with -keyring or {Keyring.FolderVariable}", IsFinal: true),
         ({ Mechanism: Mechanism.Null }, { } keys) => new KeyFault(
             $"{server} uses no CURVE keys, but this process uses the keyring {keys.Folder}",
-            $"Start that server with -keyring, or this process without -keyring and {Keyring.FolderVariable}",
+            "Check the address first, because whoever answers there has not proved who it is. If it is right, start "
+                + $"that server with -keyring, or this process without -keyring and {Keyring.FolderVariable}",
             IsFinal: true),
         ({ Mechanism: Mechanism.Curve, IsLasting: true }, { } keys) => new KeyFault(
             $"{server} closed the connection during the handshake: its CURVE key differs from the one in {keys.Folder}"

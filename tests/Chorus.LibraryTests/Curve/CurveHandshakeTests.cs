@@ -1,3 +1,4 @@
+using System.Reflection;
 using Chorus.Common.Messaging;
 using static Chorus.Tests.Curve.Handshakes;
 using static Chorus.Tests.Curve.ScriptedPeer;
@@ -50,6 +51,41 @@ public sealed class CurveHandshakeTests
         Assert.Equal(Command("ERROR", [3, .. "400"u8]), denied.Reply);
         var server = new ScriptedPeer(ServerKeys) { Edit = Changing("READY", _ => denied.Reply) };
         Assert.IsType<HandshakeStep.Denied>(WithServer(server));
+    }
+
+    [Theory]
+    [InlineData("\0", true)]
+    [InlineData("\u0004busy", true)]
+    [InlineData("", false)]
+    [InlineData("\u0004400", false)]
+    public void Any_well_formed_error_after_initiate_is_a_denial(string reason, bool isDenial)
+    {
+        var server = new ScriptedPeer(ServerKeys) { Edit = Changing("READY", _ => Command("ERROR", Ascii(reason))) };
+        Assert.IsType(isDenial ? typeof(HandshakeStep.Denied) : typeof(HandshakeStep.Failed), WithServer(server));
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Each_connection_has_another_transient_key(bool isServer)
+    {
+        ScriptedPeer peer = PeerOf(isServer);
+        Run(isServer, peer);
+        byte[] first = peer.OtherTransient;
+        peer.Counter = 1;
+        Assert.IsType<HandshakeStep.Established>(Run(isServer, peer));
+        Assert.NotEqual(first, peer.OtherTransient);
+    }
+
+    [Fact]
+    public void A_disposed_key_is_overwritten()
+    {
+        BoxKey key = BoxKey.Generate();
+        FieldInfo field = typeof(BoxKey).GetField("_key", BindingFlags.NonPublic | BindingFlags.Instance)!;
+        var bytes = (byte[])field.GetValue(key)!;
+        Assert.NotEqual(new byte[32], bytes);
+        key.Dispose();
+        Assert.Equal(new byte[32], bytes);
     }
 
     [Fact]

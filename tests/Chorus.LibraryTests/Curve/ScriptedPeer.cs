@@ -37,6 +37,8 @@ internal sealed class ScriptedPeer(ScriptedKeys own, string socketType = "DEALER
     /// <summary>The permanent key for which a client has vouched.</summary>
     public byte[] ClientKey { get; private set; } = [];
 
+    public byte[] OtherTransient => _otherTransient;
+
     private byte[] Transient => field ??= Edit("transient key", _transient.Public);
 
     public static Func<string, byte[], byte[]> Changing(string part, Func<byte[], byte[]> change) =>

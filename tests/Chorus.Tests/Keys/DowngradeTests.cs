@@ -83,7 +83,7 @@ public sealed class DowngradeTests : IDisposable
     public void The_built_in_driver_neither_sends_nor_receives_a_message(string peer)
     {
         using var context = new ZmqContext(ZmqLibrary.Direct, _keys);
-        using var dealer = new DealerSocket(context);
+        using var dealer = new DealerSocket(context) { Options = { HandshakeTimeoutMs = 0 } };
         using var message = new ZmqMessage();
         dealer.Connect(Address);
         Assert.True(dealer.TrySendFrame("secret"u8));
@@ -98,7 +98,7 @@ public sealed class DowngradeTests : IDisposable
     public void A_server_neither_sends_nor_receives_a_message(string peer)
     {
         using var context = new ZmqContext(ZmqLibrary.Direct, _keys);
-        using var dealer = new DealerSocket(context);
+        using var dealer = new DealerSocket(context) { Options = { HandshakeTimeoutMs = 0 } };
         using var message = new ZmqMessage();
         Endpoint address = dealer.Bind(new Endpoint(Endpoint.Loopback, 0));
         using var caller = new TcpClient(address.Host, address.Port);

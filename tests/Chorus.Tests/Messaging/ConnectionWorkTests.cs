@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Net;
+using System.Net.Sockets;
 using Chorus.Common.Messaging;
 using Chorus.Tests.Hosting;
 
@@ -13,12 +14,17 @@ public sealed class ConnectionWorkTests : IDisposable
     private readonly ConcurrentQueue<string> _done = [];
     private readonly ManualResetEventSlim _mayFinish = new();
     private readonly Heard _heard = new();
+    private readonly TcpListener _listener = new(IPAddress.Loopback, 0);
+    private readonly List<Socket> _accepted = [];
+    private readonly List<ZmtpConnection> _wires = [];
     private readonly ZmqContext _context;
     private readonly DealerSocket _client;
     private readonly DealerSocket _replica;
 
     public ConnectionWorkTests()
     {
+        _queue.Start();
+        _listener.Start();
         _context = new ZmqContext(ZmqLibrary.Direct, keys: null) { Logger = _heard };
         _client = new DealerSocket(_context);
         _replica = new DealerSocket(_context) { Options = { Door = PortKind.Peers } };
@@ -26,14 +32,19 @@ public sealed class ConnectionWorkTests : IDisposable
 
     public void Dispose()
     {
-        foreach (IDisposable part in (IDisposable[])[_client, _replica, _context, _mayFinish])
+        foreach (ZmtpConnection wire in _wires)
+        {
+            lock (wire.Socket.Gate)
+                wire.Close();
+        }
+        foreach (IDisposable part in (IDisposable[])[.. _accepted, _listener, _client, _replica, _context, _mayFinish])
             part.Dispose();
     }
 
     [Fact]
     public void Replicas_go_first_and_ended_connections_are_skipped_and_no_key_is_erased_while_in_use()
     {
-        Work running = Start("running", _client, () => _mayFinish.Wait(Waiting.Patience));
+        Work running = Start("running", _client, _ => _mayFinish.Wait(Waiting.Patience));
         Waiting.Until(() => !_done.IsEmpty, "the first step");
         Start("client", _client);
         Work ended = Start("ended", _client);
@@ -56,16 +67,66 @@ public sealed class ConnectionWorkTests : IDisposable
     }
 
     [Fact]
-    public void An_exception_ends_one_connection_and_is_logged()
+    public void Replicas_do_not_keep_the_others_waiting_for_ever()
+    {
+        Start("running", _client, _ => _mayFinish.Wait(Waiting.Patience));
+        Waiting.Until(() => !_done.IsEmpty, "the first step");
+        for (int i = 0; i < 50; i++)
+            Start("replica", _replica);
+        Start("client", _client);
+        _mayFinish.Set();
+
+        Waiting.Until(() => _done.Count == 104, "all steps");
+        Assert.InRange(_done.ToList().IndexOf("client computes"), 4, 30);
+    }
+
+    [Theory]
+    [InlineData("computes")]
+    [InlineData("resumes")]
+    public void An_exception_ends_one_connection_and_is_logged(string when)
     {
         using var events = new SocketMonitor(_client);
-        Start("broken", _client, () => throw new InvalidOperationException());
+        Start("broken", _client, what => Assert.NotEqual(when, what));
         Start("next", _client);
 
-        Waiting.Until(() => _done.Count == 3, "the next step");
-        Assert.Equal(["broken computes", "next computes", "next resumes"], _done);
+        Waiting.Until(() => _done.Contains("next resumes"), "the next step");
         events.Await(SocketEventKind.Disconnected);
         Assert.Single(_heard.Warnings);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void The_end_of_a_connection_erases_its_keys(bool isInput)
+    {
+        BoxKey key = BoxKey.Generate();
+        var wire = new ZmtpConnection(_client.Direct!, "", target: null);
+        ConnectionWork work = isInput
+            ? new SealedInput(wire, new ReceiveBuffer(-1), new CurveOpener(key, isServer: true, 1))
+            : new SealedOutput(wire, new SendBuffer(), new CurveSealer(key, isServer: true, 1));
+        work.Close();
+        Assert.Throws<ObjectDisposedException>(key.Copy);
+    }
+
+    [Fact]
+    public void The_end_of_a_connection_ends_its_handshake()
+    {
+        CurveClientHandshake handshake = Curve.Handshakes.NewClient();
+        new HandshakeWork(new ZmtpConnection(_client.Direct!, "", target: null), handshake).Close();
+        Assert.IsType<HandshakeStep.Failed>(handshake.Begin());
+    }
+
+    // The socket looks for the connections of a revoked key only once, and this one had no key at that time.
+    [Fact]
+    public void A_key_that_is_revoked_during_its_handshake_gets_no_further()
+    {
+        ZmtpConnection wire = Connect(_client);
+        lock (wire.Socket.Gate)
+        {
+            wire.Inlet.Caller = new TrustedKey("leaver", new Grant(KeyRole.Reader, [])) { IsTrusted = false };
+            wire.Follow(new HandshakeStep.Continued());
+            Assert.False(wire.IsOpen);
+        }
     }
 
     [Fact]
@@ -79,25 +140,37 @@ public sealed class ConnectionWorkTests : IDisposable
         Assert.True(budget.TryTake(200));
     }
 
-    private Work Start(string name, DealerSocket socket, Action? compute = null)
+    // To a port that never greets.
+    private ZmtpConnection Connect(DealerSocket socket)
     {
-        // The connection is not among the socket's, so it never connects.
-        var wire = new ZmtpConnection(socket.Direct!, name, new IPEndPoint(IPAddress.Loopback, 0));
-        var work = new Work(wire, what => _done.Enqueue($"{name} {what}"), compute);
+        var wire = new ZmtpConnection(socket.Direct!, "", (IPEndPoint)_listener.LocalEndpoint);
+        _wires.Add(wire);
+        lock (wire.Socket.Gate)
+            wire.Connect();
+        Socket accepted = _listener.AcceptSocket();
+        _accepted.Add(accepted);
+        Assert.True(accepted.Poll(Waiting.Patience, SelectMode.SelectRead), "no greeting has come");
+        return wire;
+    }
+
+    private Work Start(string name, DealerSocket socket, Action<string>? then = null)
+    {
+        ZmtpConnection wire = Connect(socket);
+        var work = new Work(wire, what =>
+        {
+            _done.Enqueue($"{name} {what}");
+            then?.Invoke(what);
+        });
         lock (wire.Socket.Gate)
             work.Begin(_queue);
         return work;
     }
 
-    private sealed class Work(ZmtpConnection wire, Action<string> note, Action? compute) : ConnectionWork(wire)
+    private sealed class Work(ZmtpConnection wire, Action<string> note) : ConnectionWork(wire)
     {
         public void Begin(WorkQueue queue) => Start(queue);
 
-        protected override void Compute()
-        {
-            note("computes");
-            compute?.Invoke();
-        }
+        protected override void Compute() => note("computes");
 
         protected override void Resume() => note("resumes");
 

@@ -32,6 +32,8 @@ public sealed class CurveConnectionTests : IDisposable
         _router = new RouterSocket(_context) { Options = { MaxMessageSizeBytes = FrameBytesMax } };
         _server = _router.Bind(AnyPort);
         _dealer = new DealerSocket(_context) { Options = { MaxMessageSizeBytes = FrameBytesMax } };
+        // Otherwise a connection that goes on waiting would end too, as if it had been refused.
+        _router.Options.HandshakeTimeoutMs = _dealer.Options.HandshakeTimeoutMs = 0;
         _dealerEvents = new SocketMonitor(_dealer);
         _listener.Start();
     }
@@ -47,6 +49,7 @@ public sealed class CurveConnectionTests : IDisposable
     [InlineData("missing")]
     [InlineData("changed")]
     [InlineData("changed and long")]
+    [InlineData("with a reserved flag")]
     [InlineData("in the clear")]
     [InlineData("a ping in the clear")]
     [InlineData("a second hello")]
@@ -61,6 +64,7 @@ public sealed class CurveConnectionTests : IDisposable
         {
             "replayed" => first,
             "missing" => third,
+            "with a reserved flag" => [8, .. second[1..]],
             "in the clear" => Frame([2]),
             "a ping in the clear" => Frame(Command("PING", [0, 0]), ScriptedConnection.Command),
             "a second hello" => Frame(new ScriptedPeer(_keys.Member).Hello(_keys.Server.Public)),
@@ -139,10 +143,12 @@ public sealed class CurveConnectionTests : IDisposable
     [Fact]
     public void The_limit_on_a_frame_applies_to_its_clear_text()
     {
+        using var events = new SocketMonitor(_router);
         using var client = ScriptedConnection.Introduce(_server, _keys);
         client.SendMessage(new byte[FrameBytesMax]);
         Assert.Equal(FrameBytesMax, _router.ReceiveMessage()[1].Length);
         client.SendMessage(new byte[FrameBytesMax + 1]);
+        events.Await(SocketEventKind.Oversized);
         client.AwaitEnd();
         Assert.False(_router.TryReceiveFrame(_message));
     }
@@ -162,7 +168,7 @@ public sealed class CurveConnectionTests : IDisposable
         if (!isAccepted)
         {
             client.TryWrite(Frame(initiate));
-            client.AwaitEnd();
+            Assert.Equal(0, client.AwaitEnd());
             return;
         }
         client.Ask(initiate);
@@ -190,6 +196,35 @@ public sealed class CurveConnectionTests : IDisposable
         using (ScriptedConnection server = AcceptDealer().Introduce())
             server.Write([.. server.Frame([1], ScriptedConnection.More), .. server.Frame(new byte[500])[..300]]);
         AssertDealerWorks();
+    }
+
+    [Fact]
+    public void Pongs_behind_a_damaged_length_are_no_sign_of_life()
+    {
+        (_dealer.Options.HeartbeatIntervalMs, _dealer.Options.HeartbeatTimeoutMs) = (1, 300);
+        using ScriptedConnection server = AcceptDealer().Introduce();
+        server.TryWrite([2, .. BigEndian(FrameBytesMax)]);
+        int pings = 0;
+        try
+        {
+            for (; ; pings++)
+            {
+                server.Receive(ScriptedConnection.Command);
+                server.TryWrite(server.Frame(Command("PONG", []), ScriptedConnection.Command));
+            }
+        }
+        catch (IOException)
+        {
+            Assert.InRange(pings, 0, 2);
+        }
+    }
+
+    [Fact]
+    public void A_port_with_another_purpose_is_not_blamed_on_the_keys()
+    {
+        using var publisher = new XPublisherSocket(_context);
+        _dealer.Connect(publisher.Bind(AnyPort));
+        _dealerEvents.Await(SocketEventKind.HandshakeFailedType);
     }
 
     [Fact]

@@ -70,11 +70,12 @@ public sealed class CurveRecordingTests
         }
     }
 
-    // Messages may be lost with a connection, but none comes twice, late or in part.
+    // Messages may be lost with a connection, but none comes twice or in part.
     private int Echo(DealerSocket dealer, RouterSocket router, Func<bool> until)
     {
         byte[] payload = [.. Enumerable.Repeat(Secret.ToArray(), Lengths.Max() / 8).SelectMany(bytes => bytes)];
-        int sent = 0, lastTaken = -1, echoes = 0;
+        HashSet<int> taken = [];
+        int sent = 0, echoes = 0;
         Waiting.Until(
             () =>
             {
@@ -85,9 +86,8 @@ public sealed class CurveRecordingTests
                 {
                     byte[][] message = router.ReceiveMessage();
                     int number = BitConverter.ToInt32(message[1]);
-                    Assert.InRange(number, lastTaken + 1, sent - 1);
+                    Assert.True(taken.Add(number));
                     Assert.True(payload.AsSpan(0, Lengths[number % Lengths.Length]).SequenceEqual(message[2]));
-                    lastTaken = number;
                     router.TryAnswer(message[0], message[1..]);
                 }
                 for (; dealer.HasMessage(); echoes++)

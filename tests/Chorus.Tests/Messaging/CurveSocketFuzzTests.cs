@@ -87,6 +87,33 @@ public sealed class CurveSocketFuzzTests : IDisposable
         }
     }
 
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2_200)]
+    public void A_stranger_gets_little_more_memory_than_it_has_sent(int bytes)
+    {
+        const int Strangers = 300;
+        using var router = new RouterSocket(_context) { Options = { HandshakeTimeoutMs = 0, Backlog = Strangers } };
+        using var events = new SocketMonitor(router);
+        Endpoint server = router.Bind(AnyPort);
+        IConnectionGauge gauge = router.Direct!;
+        byte[] begun = [.. Greeting(), .. Frame(new byte[8_000])];
+        long before = GC.GetTotalMemory(forceFullCollection: true);
+        List<TcpClient> strangers = [];
+        for (int i = 0; i < Strangers; i++)
+        {
+            strangers.Add(new TcpClient(server.Host, server.Port));
+            strangers[i].Client.Send(begun.AsSpan(0, bytes));
+            SocketEvent accepted = default;
+            Waiting.Until(() => events.TryReceive(out accepted), "the connection");
+            Waiting.Until(() => gauge.TryMeasure(accepted.Value, out long read, out _) && read == bytes, "its bytes");
+        }
+
+        long growth = GC.GetTotalMemory(forceFullCollection: true) - before;
+        strangers.ForEach(stranger => stranger.Dispose());
+        Assert.InRange(growth / Strangers, long.MinValue, 12 << 10);
+    }
+
     private void Fuzz(int firstSeed, Func<int, bool> goesOn)
     {
         using var router = new RouterSocket(_context) { Options = { MaxMessageSizeBytes = FrameBytesMax } };

@@ -10,10 +10,13 @@ namespace Chorus.Common.Messaging;
 /// </remarks>
 internal abstract class ConnectionWork(ZmtpConnection wire)
 {
+    // Stands for the TCP connection.
+    private readonly ReceiveBuffer _inlet = wire.Inlet;
+
     /// <summary>Whether a step is queued or being computed. Its keys and buffers belong to that step.</summary>
     internal bool IsBusy { get; private set; }
 
-    protected bool IsClosed { get; private set; }
+    internal bool IsClosed { get; private set; }
 
     protected ZmtpConnection Wire => wire;
 
@@ -28,7 +31,8 @@ internal abstract class ConnectionWork(ZmtpConnection wire)
     /// <summary>Takes a step, on a thread of the queue.</summary>
     internal void Run()
     {
-        bool hasFailed = false;
+        // The thread serves all other connections too, so an exception must end only this one.
+        Exception? failure = null;
         try
         {
             if (TryPrepare())
@@ -36,9 +40,7 @@ internal abstract class ConnectionWork(ZmtpConnection wire)
         }
         catch (Exception error)
         {
-            // The thread serves all other connections, too.
-            MessagingLog.EncryptionFailed(wire.Socket.Context.Logger, wire.Address, error);
-            hasFailed = true;
+            failure = error;
         }
 
         lock (wire.Socket.Gate)
@@ -46,11 +48,14 @@ internal abstract class ConnectionWork(ZmtpConnection wire)
             IsBusy = false;
             if (IsClosed)
                 Release();
-            else if (hasFailed)
-                wire.Displace();
             else
-                Resume();
+                failure ??= TryResume();
+            if (failure is not null && wire.Inlet == _inlet && wire.IsOpen)
+                wire.Displace();
         }
+
+        if (failure is not null)
+            MessagingLog.EncryptionFailed(wire.Socket.Context.Logger, wire.Address, failure);
     }
 
     /// <summary>Has the next step taken elsewhere.</summary>
@@ -73,6 +78,19 @@ internal abstract class ConnectionWork(ZmtpConnection wire)
 
     /// <summary>Erases the keys, and returns the buffers.</summary>
     protected abstract void Release();
+
+    private Exception? TryResume()
+    {
+        try
+        {
+            Resume();
+            return null;
+        }
+        catch (Exception error)
+        {
+            return error;
+        }
+    }
 
     private bool TryPrepare()
     {

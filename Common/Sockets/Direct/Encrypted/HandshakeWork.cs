@@ -30,6 +30,9 @@ internal sealed class HandshakeWork : ConnectionWork
     /// <summary>Whose key a server has admitted.</summary>
     internal TrustedKey? Caller { get; private set; }
 
+    /// <summary>Whether the peer's first command was valid. For a client, that proves the server's key.</summary>
+    internal bool HasPeerBegun { get; private set; }
+
     /// <summary>The peer has greeted.</summary>
     internal void Begin()
     {
@@ -73,6 +76,7 @@ internal sealed class HandshakeWork : ConnectionWork
     {
         HandshakeStep step = _step!;
         _step = null;
+        HasPeerBegun |= _command is not null && step is HandshakeStep.Continued;
         Wire.Follow(step);
     }
 }

@@ -28,7 +28,8 @@ internal sealed class SealedInput(ZmtpConnection wire, ReceiveBuffer received, C
             _sealedBytes = CurveOpener.MeasureWholeFrames(received.Unseen, Wire.FrameBytesMax);
             if (_sealedBytes < 0 || (_sealedBytes == 0 && received.IsOverfull))
             {
-                Wire.Refuse();
+                bool isMalformed = FrameFormat.ReadHeader(received.Unseen, out _, out _) < 0;
+                Wire.Refuse(isMalformed ? SocketEventKind.Forged : SocketEventKind.Oversized);
                 return;
             }
             if (_sealedBytes == 0)
@@ -76,8 +77,9 @@ internal sealed class SealedInput(ZmtpConnection wire, ReceiveBuffer received, C
         received.Forget(_sealedBytes);
         Wire.Inlet.Append(_opened!, _openedBytes);
         _opened = null;
+        Wire.NoteSignOfLife();
         Wire.TakeFrames();
         if (_hasFailed && !IsClosed)
-            Wire.RefuseForgery();
+            Wire.Refuse(SocketEventKind.Forged);
     }
 }
