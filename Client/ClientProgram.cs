@@ -33,6 +33,17 @@ internal static class ClientProgram
             ? part
             : Create(context);
 
+    /// <summary>Names the variables that look like those of a command, and that no command reads.</summary>
+    public static void WarnOfVariables(CommandContext context, Command command, IEnumerable<string> names)
+    {
+        // Building all commands takes time, so only a suspect leads to that.
+        if (MisspeltVariables.Find(command, names).Count == 0)
+            return;
+        IEnumerable<string> unread = names.Except(MisspeltVariables.VariablesOf(Create(context)));
+        foreach (string warning in MisspeltVariables.Find(command, unread))
+            context.Terminal.Error.WriteLine($"warning: {warning}");
+    }
+
     private static RootCommand Create(CommandContext context, string? only)
     {
         var root = new RootCommand(

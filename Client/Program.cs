@@ -6,4 +6,6 @@ NativeRuntime.Prepare();
 KeyWarnings.Enable();
 CommandContext context = new(Terminal.OfProcess(), ClusterAccess.Connect);
 string[] words = ClientProgram.Ordinary(args);
-return CommandHost.Run(ClientProgram.CreateFor(context, words), words, CommandHost.WantsJson);
+return CommandHost.Run(
+    ClientProgram.CreateFor(context, words), words, CommandHost.WantsJson,
+    parsed => ClientProgram.WarnOfVariables(context, parsed.CommandResult.Command, MisspeltVariables.OfProcess));

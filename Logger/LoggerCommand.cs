@@ -13,6 +13,7 @@ internal sealed class LoggerCommand
 {
     private const string DefaultFolder = "data";
     private const string KeepAll = "all";
+    private const string KeepVariable = "CHORUS_LOGGER_KEEP";
     private const long AllBytes = long.MaxValue;
     private const long KeepBytesMin = 1 << 20;
     private const string AutomaticPause = "auto";
@@ -37,8 +38,8 @@ internal sealed class LoggerCommand
         LoggerFormat.Records, "records");
     private readonly FlagOption<long?> _keep = Flag.Value<long?>(
         "keep", "SIZE", "keep about this much log of each cluster, such as 500M or 20G, and as much each of text "
-            + "and of messages",
-        ParseSize, null, KeepAll);
+            + $"and of messages; its variable is {KeepVariable}",
+        ParseSize, null, KeepAll, KeepVariable);
     private readonly FlagOption<bool> _newRecord = Flag.Switch(
         "newrecord", "accept each gap in the log in advance, and begin the new log even before a bucket has the old");
     private readonly FlagOption<bool> _unattended = Flag.Switch(
@@ -48,7 +49,8 @@ internal sealed class LoggerCommand
             + "load on the disk",
         ParseFlushPause, AutomaticPauseMicros, AutomaticPause);
     private readonly FlagOption<bool> _shards = Flag.Switch(
-        "shards", "also record the other groups of a sharded store as they join, at the ports after those given");
+        "shards", "also record the other groups of a sharded store as they join, at the ports after those given "
+            + "(default: on with one name in -id; -shards=false records only the group that it has joined)");
     private readonly FlagOption<IReadOnlyList<string>> _upstream = Flag.CommaList(
         "upstream", "NAME,...", "member to follow in each cluster as long as it answers, such as another observer",
         text => text);
@@ -109,10 +111,10 @@ internal sealed class LoggerCommand
         Host = new LoggerHostOptions
         {
             Clusters = ClustersOf(parsed),
-            KeepBytes = parsed.GetValue(_keep) is not AllBytes and var keep ? keep : null,
+            KeepBytes = KeepBytesOf(parsed),
             AcceptsGaps = parsed.GetValue(_newRecord),
             FlushPauseMicros = parsed.GetValue(_flushPause) is not AutomaticPauseMicros and var pause ? pause : null,
-            FollowsShards = parsed.GetValue(_shards),
+            FollowsShards = parsed.IsGiven(_shards) ? parsed.GetValue(_shards) : null,
             AdvertisedHost = parsed.GetValue(_advertise),
             Chaos = parsed.GetValue(_chaos),
             Tokens = TokenRuleOf(parsed),
@@ -137,6 +139,20 @@ internal sealed class LoggerCommand
 
     private TokenRule TokenRuleOf(ParseResult parsed) => TrustedTokens.RuleOf(
         parsed, _auth, HttpPortsOf(parsed).Count > 0 || KafkaPortsOf(parsed).Count > 0, _tls.Read(parsed));
+
+    // CHORUS_KEEP may be meant for either. Taking it could delete the only history, and ignoring it could fill a disk.
+    private long? KeepBytesOf(ParseResult parsed)
+    {
+        string ofReplicas = Flag.VariableOf("keep");
+        if (!parsed.IsGiven(_keep) && Flag.FromVariable(parsed.CommandResult, ofReplicas) is not (null or KeepAll))
+        {
+            throw ChorusException.Usage(
+                $"{ofReplicas} is set, which limits only the log of a replica, and {KeepVariable} is not",
+                $"If it is meant for the replicas, set {KeepVariable}={KeepAll}. If this Logger is to delete its "
+                    + $"oldest history, rename it to {KeepVariable}");
+        }
+        return parsed.GetValue(_keep) is not AllBytes and var keep ? keep : null;
+    }
 
     private LoggerCluster[] ClustersOf(ParseResult parsed)
     {
@@ -187,7 +203,7 @@ internal sealed class LoggerCommand
             if (ports[i] is not { } port)
                 continue;
             HostEndpoint usual = port.IsLoopback ? port : port.At(parsed.GetValue(_advertise));
-            open.Add(new(ids[i], parsed.GetValue(_shards), port, advertised.ElementAtOrDefault(i) ?? usual));
+            open.Add(new(ids[i], IsSharded: ids.Count == 1, port, advertised.ElementAtOrDefault(i) ?? usual));
         }
         FlagChecks.Require(ports.Count == 0 || open.Count > 0, "-kafka names no address", "Write one, as in :9592");
         return open;

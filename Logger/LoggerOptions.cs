@@ -81,7 +81,7 @@ internal sealed record LoggerOptions
             $"-id: {Host.Clusters.Count} clusters are too many for one process",
             $"One Logger observes at most {ClustersMax}; start another for the rest");
         Require(
-            !Host.FollowsShards || Host.Clusters.Count == 1, "-shards needs exactly one name in -id",
+            Host.FollowsShards != true || Host.Clusters.Count == 1, "-shards needs exactly one name in -id",
             "Name only the home of the store; the other groups are found through its map");
         foreach (LoggerCluster cluster in Host.Clusters)
             ValidateNames(cluster);

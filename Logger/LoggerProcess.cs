@@ -16,7 +16,10 @@ internal static class LoggerProcess
     public static int Run(LoggerOptions options, CancellationToken stop)
     {
         if (options.OnlyChecks)
+        {
+            options.Settings?.Warn();
             return Check(options);
+        }
         Background.EnterProcess(options.Nice);
         using Profiler profiler = Profiler.StartTentatively(options.CpuProfile, options.MemoryProfile);
         string name = options.Host.Clusters.Count == 1 ? options.Host.Clusters[0].Id : "logger";

@@ -33,13 +33,19 @@ internal static class ShardCommands
     public static Command Does(
         Command command, CommandContext context, IEnumerable<Option> flags, CommandExample[] examples,
         Func<ParseResult, Answer, ShardCalls, Task<int>> run) =>
+        Does(command, context, flags, examples, (parsed, answer, calls, _) => run(parsed, answer, calls));
+
+    /// <summary>The same for an action that also needs the connection.</summary>
+    public static Command Does(
+        Command command, CommandContext context, IEnumerable<Option> flags, CommandExample[] examples,
+        Func<ParseResult, Answer, ShardCalls, ClusterAccess, Task<int>> run) =>
         command.WithFlags([.. context.ClusterFlags, .. flags]).WithExamples(examples).Does(async (parsed, stop) =>
         {
             Answer answer = context.AnswerFor(parsed);
             await using ClusterAccess cluster = context.Open(parsed, stop);
             try
             {
-                return await run(parsed, answer, new ShardCalls(cluster.Groups!, stop)).ConfigureAwait(false);
+                return await run(parsed, answer, new ShardCalls(cluster.Groups!, stop), cluster).ConfigureAwait(false);
             }
             catch (ShardException error)
             {
@@ -67,10 +73,11 @@ internal static class ShardCommands
                 name, addresses,
             },
             context, [], [new("Client shards join b :11100,:11101,:11102", "then: Client shards wait")],
-            async (parsed, answer, calls) =>
+            async (parsed, answer, calls, cluster) =>
             {
                 string[] list = [.. parsed.GetRequiredValue(addresses).Split(',').Select(AddressOf)];
                 string group = parsed.GetRequiredValue(name);
+                await LoggerCoverage.CheckAsync(cluster, group, list).ConfigureAwait(false);
                 var admin = new ShardAdmin(calls)
                 {
                     SharesKeyring = Keyring.IsChosen,

@@ -40,16 +40,18 @@ internal static class CommandHost
     /// <param name="root">The commands and flags.</param>
     /// <param name="args">What the process was given.</param>
     /// <param name="asJson">Whether errors are to be JSON; null: never.</param>
+    /// <param name="prepare">Gets a valid command line before its command runs.</param>
     /// <returns>The exit code: one of <see cref="ExitCodes"/>.</returns>
-    public static int Run(RootCommand root, string[] args, Func<ParseResult, bool>? asJson = null)
+    public static int Run(
+        RootCommand root, string[] args, Func<ParseResult, bool>? asJson = null, Action<ParseResult>? prepare = null)
     {
         StandardStreams.Prepare();
-        return Run(root, ProcessArguments.Read(args), Console.Out, Console.Error, asJson, ownsProcess: true);
+        return Run(root, ProcessArguments.Read(args), Console.Out, Console.Error, asJson, ownsProcess: true, prepare);
     }
 
     internal static int Run(
         RootCommand root, string[] args, TextWriter output, TextWriter error, Func<ParseResult, bool>? asJson = null,
-        bool ownsProcess = false)
+        bool ownsProcess = false, Action<ParseResult>? prepare = null)
     {
         CommandHelp.Install(root, output);
         FlagOption<ZmqLibrary?> zmq = ZmqFlag.AddTo(root);
@@ -70,6 +72,7 @@ internal static class CommandHost
                 if (parsed.GetValue(zmq) is { } library)
                     ZeroMq.Choose(library);
                 keys.Apply(parsed);
+                prepare?.Invoke(parsed);
             }
             int code = Invoke(parsed, signals.Token);
             return signals.IsInterrupted && code == ExitCodes.Ok ? ExitCodes.Interrupted : code;

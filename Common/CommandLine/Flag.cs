@@ -89,6 +89,10 @@ internal static class Flag
         text => (int)Within(name, text, TimeText.Milliseconds(text), min, max, "Write whole milliseconds"),
         whenAbsent, whenAbsent.ToString(CultureInfo.InvariantCulture));
 
+    /// <summary>Whether the command line or its variable gives a flag.</summary>
+    internal static bool IsGiven<T>(this ParseResult parsed, FlagOption<T> flag) =>
+        parsed.GetResult(flag) is { Implicit: false } || FromVariable(parsed.CommandResult, flag.Variable) is not null;
+
     /// <summary>Reads a switch. Its variable yields to the opposite switch on the command line.</summary>
     internal static bool IsOnUnless(this ParseResult parsed, FlagOption<bool> flag, FlagOption<bool> opposite) =>
         parsed.GetValue(flag) && (parsed.GetResult(flag) is { Implicit: false }
@@ -148,18 +152,20 @@ internal static class Flag
     /// sense.</param>
     /// <param name="whenAbsent">The default.</param>
     /// <param name="defaultText">The default in words, for the help; null: none.</param>
+    /// <param name="variable">Its variable, if the usual one means something else to another server.</param>
     public static FlagOption<T> Value<T>(
-        string name, string valueName, string help, Func<string, T> parse, T whenAbsent, string? defaultText) =>
+        string name, string valueName, string help, Func<string, T> parse, T whenAbsent, string? defaultText,
+        string? variable = null) =>
         new(name)
         {
+            Variable = variable ??= VariableOf(name),
             Description = help,
             HelpName = valueName,
             DefaultText = defaultText,
             Arity = ArgumentArity.ExactlyOne,
             CustomParser = result => Read(result, () => parse(result.Tokens[0].Value)),
             DefaultValueFactory = result => Read(
-                result, () => FromVariable(result, VariableOf(name)) is { } text ? parse(text) : whenAbsent,
-                VariableOf(name)),
+                result, () => FromVariable(result, variable) is { } text ? parse(text) : whenAbsent, variable),
         };
 
     /// <summary>
@@ -305,7 +311,7 @@ internal sealed class FlagOption<T> : Option<T>, IFlag
         : base("-" + name, "--" + name) => Variable = Flag.VariableOf(name);
 
     /// <summary>Environment variable that stands in where the flag is not given.</summary>
-    public string Variable { get; }
+    public string Variable { get; init; }
 
     /// <summary>The default in words; null: none.</summary>
     public string? DefaultText { get; init; }

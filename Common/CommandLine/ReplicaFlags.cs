@@ -46,9 +46,10 @@ internal sealed class ReplicaFlags
     private readonly FlagOption<bool> _trustClock = Flag.Switch(
         "trust-clock", "if the time of the log is behind the voters' clocks, catch up at once and delete the keys "
             + "that have expired by them; messages are kept; for one start");
-    private readonly FlagOption<string?> _logFolder = Flag.Text(
+    private readonly FlagOption<string?> _logFolder = Flag.Value<string?>(
         "logfolder", "FOLDER", "also write each applied command to a log in this folder, and flush it before "
-            + "responding");
+            + $"responding; its variable is {MisspeltVariables.ReplicaLogFolder}",
+        text => text, null, null, MisspeltVariables.ReplicaLogFolder);
     private readonly FlagOption<bool> _logBatch = Flag.Switch(
         "logbatch", "with -logfolder: flush once for each batch of commands, not once for each command");
     private readonly FlagOption<string?> _reads = Flag.Text(

@@ -21,7 +21,10 @@ internal static class ReplicaProcess
         ReplicaHostOptions host = options.Host;
         Keyring.UsualName = host.Id;
         if (options.OnlyChecks)
+        {
+            options.Settings?.Warn();
             return StartCheck.OfReplica(host, options.Tls);
+        }
         using Profiler profiler = Profiler.StartTentatively(options.CpuProfile, options.MemoryProfile);
         using var daemon = new Daemon(
             host.Id, host.InMemory ? null : host.DataDirectory, options.Verbose, options.Quiet, options.LogForm);

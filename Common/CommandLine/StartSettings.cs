@@ -38,6 +38,13 @@ internal sealed partial record StartSettings(string Given, string Defaults, IRea
         return new StartSettings(string.Join(' ', given), string.Join(' ', defaults), MisspeltVariables.Find(command));
     }
 
+    /// <summary>Writes the warnings to standard error, for a run without a log.</summary>
+    public void Warn()
+    {
+        foreach (string warning in Warnings)
+            Console.Error.WriteLine($"warning: {warning}");
+    }
+
     /// <summary>Writes it to the log.</summary>
     public void Log(ILogger logger)
     {

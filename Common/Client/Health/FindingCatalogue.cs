@@ -313,6 +313,10 @@ internal static class FindingCatalogue
         Alert = "ChorusLoggerDoesNotRecord",
     });
 
+    public static readonly FindingKind LoggerMissesShards = Add(new(
+        "logger_misses_shards", Severity.Warning, FindingSource.Server, "A Logger misses a shard.",
+        "A Logger does not record every shard of its store, and was not started with `-shards=false`."));
+
     public static readonly FindingKind LoggerGap = Add(new(
         "logger_gap", Severity.Warning, FindingSource.Server, "A Logger's log has a gap.",
         "The replicas had removed records before a Logger got them, so it has begun a new log. No operator has "

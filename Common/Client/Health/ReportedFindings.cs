@@ -35,6 +35,7 @@ internal static class ReportedFindings
         FindingCatalogue.StreamsNearLimit,
         FindingCatalogue.ArchiveStalled,
         FindingCatalogue.LoggerGap,
+        FindingCatalogue.LoggerMissesShards,
     ];
 
     public static ulong Encode(params FindingKind[] found)

@@ -19,7 +19,7 @@ internal static class LoggerFindings
     /// </summary>
     public static IReadOnlyList<Finding> Of(LoggerStatus logger) =>
         FindingCodec.Decode(logger.Following?.Findings ?? ByteString.Empty)
-        ?? Examine(logger, new ServerFacts(), hasDeleted: false);
+        ?? Examine(logger, new ServerFacts(), hasDeleted: false, missedShards: 0);
 
     /// <summary>The value of <see cref="Following.Findings"/> for an otherwise complete description.</summary>
     /// <param name="description">What the Logger says about one cluster.</param>
@@ -27,9 +27,10 @@ internal static class LoggerFindings
     /// <param name="process">What its program knows.</param>
     /// <param name="archiveCall">The call to a file for which its archive waits; null if there is none.</param>
     /// <param name="hasDeleted">Whether it has deleted history for lack of space.</param>
+    /// <param name="missedShards">The other groups of the store that it should record, and does not.</param>
     public static ByteString Encode(
         LogDescription description, FollowingReport report, ProcessFacts process, PendingFileCall? archiveCall,
-        bool hasDeleted)
+        bool hasDeleted, int missedShards = 0)
     {
         string hungFile = archiveCall is { Micros: >= HangMicros } call ? call.Path : "";
         var facts = new ServerFacts
@@ -41,10 +42,12 @@ internal static class LoggerFindings
             ClockAheadMs = report.ClockAheadMs,
             Process = process,
         };
-        return FindingCodec.Encode(Examine(new LoggerStatus(description.Id, "", description), facts, hasDeleted));
+        var logger = new LoggerStatus(description.Id, "", description);
+        return FindingCodec.Encode(Examine(logger, facts, hasDeleted, missedShards));
     }
 
-    private static IReadOnlyList<Finding> Examine(LoggerStatus logger, ServerFacts facts, bool hasDeleted)
+    private static IReadOnlyList<Finding> Examine(
+        LoggerStatus logger, ServerFacts facts, bool hasDeleted, int missedShards)
     {
         string id = logger.Id ?? logger.Address;
         List<Finding> findings = [.. ServerFindings.Of(id, facts)];
@@ -63,6 +66,13 @@ internal static class LoggerFindings
                 id, $"{id} has a gap in its log, and keeps the writes before it in a subfolder record-before-INDEX",
                 "Raise the replicas' -keep if the Logger must bridge such an outage. Then run Client members "
                     + $"accept-gap {id}"));
+        }
+        if (missedShards > 0)
+        {
+            findings.Add(FindingCatalogue.LoggerMissesShards.At(
+                id, $"{id} does not record {Plural.Grouped(missedShards, "other shard")} of its store",
+                "Its log names the cause. It needs a process of its own, free ports after its own, and a member with "
+                    + "-hjoin in each shard. If other Loggers record those shards, start it with -shards=false"));
         }
         if (hasDeleted)
         {

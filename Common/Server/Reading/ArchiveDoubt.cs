@@ -17,7 +17,7 @@ internal sealed record ArchiveDoubt(string Code, string Cause)
     public static ArchiveDoubt Diverged { get; } = new("diverged", ReadResult.DivergedLogger);
 
     public static ArchiveDoubt OtherShards { get; } = new(
-        "other_shards", "this Logger does not record every shard of the store, as it would with -shards");
+        "other_shards", "this Logger does not record every shard of the store");
 
     /// <summary>The time since its copy was last known to be complete; null if that is not known.</summary>
     public TimeSpan? Age { get; init; }

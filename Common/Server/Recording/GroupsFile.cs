@@ -18,6 +18,8 @@ internal static class GroupsFile
 {
     private const string Name = "groups";
 
+    public static bool Exists(string folder) => File.Exists(Path.Combine(folder, Name));
+
     /// <summary>Reads it; without one, no group is known.</summary>
     /// <exception cref="ChorusException">It is malformed.</exception>
     public static List<KnownGroup> Load(string folder)

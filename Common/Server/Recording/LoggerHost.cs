@@ -1,5 +1,6 @@
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
+using Chorus.Common.Protocol;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Hosting;
@@ -44,12 +45,16 @@ internal sealed class LoggerHost(LoggerHostOptions options, ILoggerFactory logge
         var poller = new Poller();
         poller.Add(wakeup);
         var sockets = new Dictionary<object, RecordedCluster>();
-        List<RecordedCluster> clusters = [.. options.Clusters.Select(Make)];
-        View?.HasSeveralStores = !options.FollowsShards && clusters.Count > 1;
+        List<RecordedCluster> clusters = [];
+        clusters.AddRange(options.Clusters.Select(Make));
+        View?.HasSeveralStores = clusters.Count > 1;
         View?.Show([.. clusters]);
-        RecordedGroups? groups = options.FollowsShards
+        RecordedGroups? groups = options.Shards == RecordedShards.All
             ? new RecordedGroups(
                 clusters, Make, cluster => Open([cluster]), View, contexts.Of(options.Clusters[0]).Keys, loggers, stop)
+            {
+                ExpectsShards = options.FollowsShards == true,
+            }
             : null;
         try
         {
@@ -73,7 +78,10 @@ internal sealed class LoggerHost(LoggerHostOptions options, ILoggerFactory logge
         }
 
         RecordedCluster Make(LoggerCluster cluster) =>
-            new(cluster, options, contexts.Of(cluster), poller, sockets, _clock, loggers, wakeup.Signal);
+            new(cluster, options, contexts.Of(cluster), poller, sockets, _clock, loggers, wakeup.Signal)
+            {
+                IsRecorded = id => clusters.Exists(one => one.ClusterId == id && one.Failure is null),
+            };
     }
 
     private List<TransferService> Open(List<RecordedCluster> clusters)

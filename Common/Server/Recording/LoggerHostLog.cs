@@ -34,9 +34,4 @@ internal static partial class LoggerHostLog
 
     [LoggerMessage(4242, LogLevel.Warning, "a group of the store may not be recorded: {Why}")]
     public static partial void GroupsUnknown(this ILogger logger, string why);
-
-    [LoggerMessage(4321, LogLevel.Warning,
-        "{Name} records only group {Group} of a sharded store, and misses the keys of the other groups. To record them "
-            + "all, start it with -shards")]
-    public static partial void RecordsOneGroup(this ILogger logger, string name, string group);
 }

@@ -1,5 +1,6 @@
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Hosting;
 
@@ -41,8 +42,13 @@ internal sealed record LoggerHostOptions
     /// <summary>The least time from one flush of a record to the next; null: it follows the disk's speed.</summary>
     internal long? FlushPauseMicros { get; init; }
 
-    /// <summary>Whether the other groups of the first cluster's sharded store are recorded too.</summary>
-    internal bool FollowsShards { get; init; }
+    /// <summary>The flag <c>-shards</c>; null if it is not given.</summary>
+    internal bool? FollowsShards { get; init; }
+
+    /// <summary>What follows from that flag and the number of clusters.</summary>
+    internal RecordedShards Shards => FollowsShards == false ? RecordedShards.OwnOnly
+        : Clusters.Count > 1 ? RecordedShards.ListedOnly
+        : RecordedShards.All;
 
     /// <summary>How long a Logger that another cluster refuses looks for its own.</summary>
     internal TimeSpan SearchPatience { get; init; } = JoinClient.Patience;

@@ -38,7 +38,7 @@ internal sealed class RecordedCluster : IDisposable
     private readonly ObserverReports _reports = new();
     private readonly FollowingView _following = new();
     private readonly SnapshotView _snapshots = new();
-    private readonly FeedGroups? _heardGroups;
+    private readonly FeedGroups _heardGroups;
     private readonly ReplacementWatch _replacement;
     private CancellationToken _stop;
     private NodeDirectory? _directory;
@@ -62,6 +62,7 @@ internal sealed class RecordedCluster : IDisposable
     private volatile OpenedObserver? _opened;
     private volatile Exception? _refused;
     private volatile bool _diskHasNews;
+    private volatile int _missedShards;
     private Recorder? _recorder;
     private Configuration? _stored;
     private long _earlierCommands;
@@ -86,8 +87,7 @@ internal sealed class RecordedCluster : IDisposable
         (_clock, _loggers, _wake) = (clock, loggers, wake);
         _logger = loggers.CreateLogger("logger");
         _replacement = new ReplacementWatch(host.SearchPatience);
-        if (!host.FollowsShards)
-            _heardGroups = new FeedGroups(() => ClusterId, group => _logger.RecordsOneGroup(options.Id, group));
+        _heardGroups = new FeedGroups(() => ClusterId, _ => HasHeardOfShards = true);
         _following.Show(OpenedObserver.Starting);
     }
 
@@ -116,6 +116,12 @@ internal sealed class RecordedCluster : IDisposable
 
     /// <summary>See <see cref="FeedPublisher.Groups"/>.</summary>
     public Func<byte[]?>? Groups { get; set; }
+
+    /// <summary>Whether the process records a cluster. Called by the loop.</summary>
+    public required Predicate<Guid> IsRecorded { get; init; }
+
+    /// <summary>Whether the feed has named another group of the same store.</summary>
+    public bool HasHeardOfShards { get; private set; }
 
     /// <summary>Whether the Logger follows shards, and has not asked this cluster for them yet.</summary>
     public bool AwaitsGroups { get; set; }
@@ -338,15 +344,17 @@ internal sealed class RecordedCluster : IDisposable
         ProcessFacts process = _host.DescribeProcess?.Invoke(_options.Id) ?? new();
         ServerDetails details = Grants().Digests();
         details.Ports.Add(process.Ports);
+        details.Shards = _host.Shards;
         following.Details = details.ToByteString();
         following.Findings = LoggerFindings.Encode(
-            description, report, process, _topics?.Disks.Oldest, _directory!.Storage.Exists(LoggerStatus.DeletionMark));
+            description, report, process, _topics?.Disks.Oldest, _directory!.Storage.Exists(LoggerStatus.DeletionMark),
+            _missedShards);
     }
 
     // For the error about a port in use. The ports of all groups of a sharded store follow from the one -raft.
     private string RaftFlagFor(HostEndpoint derived)
     {
-        HostEndpoint raft = _host.FollowsShards ? _host.Clusters[0].PeerEndpoint : _options.PeerEndpoint;
+        HostEndpoint raft = _options.IsShard ? _host.Clusters[0].PeerEndpoint : _options.PeerEndpoint;
         return $"-raft (this is its port + {derived.Port - raft.Port})";
     }
 
@@ -465,7 +473,7 @@ internal sealed class RecordedCluster : IDisposable
                 Inlet = faults is null ? _inlet : new FaultyFeedInlet(_inlet, faults, _clock),
                 Transfer = faults is null ? _fetch : new FaultyFetch(_fetch, faults, _clock),
                 Feed = _outlet,
-                Groups = () => Groups?.Invoke() ?? _heardGroups?.Bytes,
+                Groups = () => Groups?.Invoke() ?? _heardGroups.Bytes,
                 View = _view,
                 Following = _following,
                 LowestPinned = () => _server!.LowestPinned,
@@ -586,7 +594,9 @@ internal sealed class RecordedCluster : IDisposable
             return;
         _sourcesOf = report;
         _remote?.Observe(report.Commit, lacksRoom: _recorder!.BaseRoomFailures > 0);
-        _topics!.Reads.Shards = KnownShards.Of(ClusterId, Groups?.Invoke() ?? _heardGroups?.Bytes);
+        _topics!.Reads.Shards = KnownShards.Of(ClusterId, Groups?.Invoke() ?? _heardGroups.Bytes);
+        if (!_options.IsShard && _host.Shards != RecordedShards.OwnOnly)
+            _missedShards = _topics.Reads.Shards.Others.Count(other => !IsRecorded(other));
         _topics.Observe(_recorder!, report, AwaitsGroups);
     }
 

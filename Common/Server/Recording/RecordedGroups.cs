@@ -35,12 +35,20 @@ internal sealed class RecordedGroups(
     private long _dueMicros;
     private string _trouble = "";
 
+    /// <summary>
+    /// Whether it asks for the map from the start. Otherwise it waits until the feed names another group, so that a
+    /// cluster without shards gets no questions.
+    /// </summary>
+    public bool ExpectsShards { get; init; }
+
     /// <summary>Does what is due, and returns when it wants to be called again.</summary>
     /// <exception cref="ChorusException">The file of the groups is malformed.</exception>
     public long Work(long nowMicros)
     {
         if (nowMicros < _dueMicros)
             return _dueMicros;
+        if (_found is null && !IsSharded())
+            return _dueMicros = nowMicros + AskMicros;
         if (_found is null)
             Resume();
         if (_asking is { IsCompleted: true } asked)
@@ -71,6 +79,8 @@ internal sealed class RecordedGroups(
     }
 
     private static HostEndpoint Shifted(HostEndpoint endpoint, int by) => endpoint with { Port = endpoint.Port + by };
+
+    private bool IsSharded() => ExpectsShards || _first.HasHeardOfShards || GroupsFile.Exists(_first.Options.Folder);
 
     private void Resume()
     {

@@ -8,4 +8,4 @@ patches:
     patch: |-
       - op: add
         path: /spec/template/spec/containers/0/env/-
-        value: {name: CHORUS_LOGFOLDER, value: /data/applied}
+        value: {name: CHORUS_REPLICA_LOGFOLDER, value: /data/applied}

@@ -74,6 +74,7 @@ internal static class FindingConditions
             scene.Logger = null;
             scene.ReportToLeader(FindingCatalogue.BucketImpaired);
         },
+        ["logger_misses_shards"] = scene => scene.ShardsMissedByLogger = 1,
         ["logger_gap"] = scene => scene.Count(LoggerStatus.UnacceptedGap),
         ["logger_not_recording"] = scene => scene.Logger = new() { State = "gap", Why = "it is lost", Cure = "Wait" },
         ["logger_behind"] = scene => (scene.Member("log").LagEntries, scene.Member("log").LagMs) = (5, 31_000),

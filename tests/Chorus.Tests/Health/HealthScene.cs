@@ -69,6 +69,8 @@ internal sealed class HealthScene : IDisposable
 
     public bool HasLoggerDeleted { get; set; }
 
+    public int ShardsMissedByLogger { get; set; }
+
     /// <summary>The members and Loggers of the other groups, once the cluster is sharded.</summary>
     public ClusterStatus OtherGroup { get; set; } = new() { Nodes = [] };
 
@@ -160,7 +162,8 @@ internal sealed class HealthScene : IDisposable
             {
                 description.Following.Version = "0.7.0";
                 description.Following.Findings =
-                    LoggerFindings.Encode(description, report, LoggerProcess, LoggerCall, HasLoggerDeleted);
+                    LoggerFindings.Encode(
+                        description, report, LoggerProcess, LoggerCall, HasLoggerDeleted, ShardsMissedByLogger);
             },
         };
         _logger.Add(new RecordedLog("log", ".", storage, log) { Source = source });

@@ -49,17 +49,81 @@ public sealed class StartSettingsTests
         RootCommand[] servers =
         [
             Kvstore, DiskStorageCommand.Create((_, _) => 0), RecoveryCommand.Create((_, _) => 0),
-            Chorus.Logger.LoggerProgram.Create(new ToolContext { Output = Stream.Null }, (_, _) => 0),
+            Logger((_, _) => 0),
         ];
         RootCommand client = Chorus.Client.ClientProgram.Create(new(Terminal.OfProcess(), null!));
         // No program reads this one, and a user who sets it must learn that it secures nothing.
         const string Unread = "CHORUS_SECURE";
-        string[] variables = [.. servers.Append(client).SelectMany(VariablesOf).Except([Unread])];
+        string[] variables = [.. servers.Append(client).SelectMany(MisspeltVariables.VariablesOf).Except([Unread])];
 
-        Assert.Empty(servers.SelectMany(server => MisspeltVariables.Find(server, variables)));
+        // A replica does name CHORUS_LOGFOLDER, which was its variable too.
+        IEnumerable<string> ofServers =
+            servers.SelectMany(server => MisspeltVariables.Find(server, variables.Except(["CHORUS_LOGFOLDER"])));
         Assert.Single(MisspeltVariables.Find(Kvstore, [Unread]));
+        string[] ofOthers =
+        [
+            .. variables.Except(MisspeltVariables.VariablesOf(client)),
+            .. "URL BIN EFFECTS JOB_KEY JOB_OFFSET LOCK_VERSION SERVICE_HOST".Split(' ').Select(one => $"CHORUS_{one}"),
+        ];
+        IEnumerable<string> warnings =
+            AllOf(client).SelectMany(one => MisspeltVariables.Find(one, ofOthers)).Concat(ofServers);
+        Assert.True(!warnings.Any(), string.Join('\n', warnings.Distinct()));
     }
 
-    private static IEnumerable<string> VariablesOf(Command command) => command.Options.OfType<IFlag>()
-        .Select(flag => flag.Variable).Concat(command.Subcommands.SelectMany(VariablesOf));
+    [Fact]
+    public void Client_warns_of_a_variable_that_none_of_its_commands_reads()
+    {
+        using var error = new StringWriter();
+        var context = new CommandContext(Terminal.OfProcess() with { Error = error }, null!);
+        Command get = Chorus.Client.ClientProgram.CreateFor(context, ["get"]).Subcommands[0];
+
+        Chorus.Client.ClientProgram.WarnOfVariables(context, get, ["CHORUS_SERVER", "CHORUS_SERVERS", "CHORUS_RATE"]);
+
+        Assert.Equal(
+            "warning: the variable CHORUS_SERVER has no effect; did you mean CHORUS_SERVERS?", $"{error}".TrimEnd());
+    }
+
+    // A new flag with the name of one of the other program needs a decision.
+    [Fact]
+    public void The_variables_that_a_replica_and_a_Logger_share_mean_the_same_to_both()
+    {
+        const string Same = "ADVERTISE AUTH CHAOS CHECK_FLAGS CPUPROFILE FEED HRECOV HTTP HTTP_ORIGIN ID INSECURE JOIN "
+            + "KAFKA KAFKA_ADVERTISE LOGFORMAT MEMPROFILE QUIET RAFT TLS_CERT TLS_CLIENT_CA TLS_KEY V";
+        RootCommand disk = DiskStorageCommand.Create((_, _) => 0);
+        IEnumerable<string> shared = Logger((_, _) => 0).Options.OfType<IFlag>().Select(flag => flag.Variable)
+            .Intersect([.. MisspeltVariables.VariablesOf(Kvstore), .. MisspeltVariables.VariablesOf(disk)]);
+
+        Assert.Empty(shared.Except(Same.Split(' ').Select(name => $"CHORUS_{name}")));
+        Assert.EndsWith(
+            "did you mean CHORUS_REPLICA_LOGFOLDER?",
+            Assert.Single(MisspeltVariables.Find(Kvstore, ["CHORUS_LOGFOLDER"])));
+    }
+
+    [Theory]
+    [InlineData("64M", null, null, "refused")]
+    [InlineData("64M", "all", null, "")]
+    [InlineData("64M", "2M", null, "2097152")]
+    [InlineData("64M", null, "-keep=1M", "1048576")]
+    [InlineData("all", null, null, "")]
+    public void A_Logger_never_takes_the_replicas_limit(string ofReplicas, string? own, string? flag, string kept)
+    {
+        string outcome = "refused";
+        RootCommand root = Logger((options, _) =>
+        {
+            outcome = $"{options.Host.KeepBytes}";
+            return 0;
+        });
+        Flag.SetVariables(root, name => name == "CHORUS_KEEP" ? ofReplicas : name == "CHORUS_LOGGER_KEEP" ? own : null);
+        using var error = new StringWriter();
+
+        CommandHost.Run(root, ["-id", "log0", "-raft", ":12003", flag ?? "-v"], TextWriter.Null, error);
+
+        Assert.Equal(kept, outcome);
+        Assert.Equal(kept == "refused", $"{error}".Contains("CHORUS_LOGGER_KEEP=all"));
+    }
+
+    private static RootCommand Logger(Func<Chorus.Logger.LoggerOptions, CancellationToken, int> run) =>
+        Chorus.Logger.LoggerProgram.Create(new ToolContext { Output = Stream.Null }, run);
+
+    private static IEnumerable<Command> AllOf(Command command) => command.Subcommands.SelectMany(AllOf).Append(command);
 }

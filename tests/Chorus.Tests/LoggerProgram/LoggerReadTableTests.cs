@@ -200,7 +200,7 @@ public sealed class LoggerReadTableTests : IDisposable
     [Fact]
     public async Task A_logger_of_one_shard_says_that_another_may_have_the_topic()
     {
-        using var logger = new RunningLogger(_log0);
+        using var logger = new RunningLogger(new LoggerHostOptions { Clusters = [_log0], FollowsShards = false });
         _store.Init();
         RunningServer other = _store.Join("b");
         _store.Wait();

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Text;
 using Chorus.Common.Client;
+using Chorus.Common.Health;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Chorus.Common.Shards;
@@ -25,7 +26,7 @@ public sealed class ShardedLoggerTests
             TransferEndpoint = home.TransferEndpoint with { Port = FreePorts.TakeRow(3) },
             FeedEndpoint = home.FeedEndpoint with { Port = FreePorts.TakeRow(3) },
         };
-        var options = new LoggerHostOptions { Clusters = [home], FollowsShards = true };
+        var options = new LoggerHostOptions { Clusters = [home] };
         await using var client = new KvClient(Waiting.PatientOptions(store.Home.ClientAddress));
         string atC;
         using (var logger = new RunningLogger(options))
@@ -63,14 +64,14 @@ public sealed class ShardedLoggerTests
     }
 
     [Fact]
-    public async Task Readers_of_one_log_warn_of_the_other_groups_and_a_watch_at_such_a_logger_finds_them()
+    public async Task A_reader_of_one_log_warns_of_the_other_groups_and_a_watch_at_a_logger_of_one_finds_them()
     {
         using var store = new RunningStore();
         using var folder = new TemporaryDirectory();
         using var warnings = new Warnings();
         HostEndpoint.TryParse(store.Home.JoinAddress, out HostEndpoint join, out _);
         LoggerCluster home = RunningLogger.Cluster("log", Path.Combine(folder.Path, "log"), join);
-        using var logger = new RunningLogger(new LoggerHostOptions { Clusters = [home] }, warnings);
+        using var logger = new RunningLogger(new LoggerHostOptions { Clusters = [home], FollowsShards = false });
         store.Init();
         store.Join("b");
         store.Wait();
@@ -84,7 +85,6 @@ public sealed class ShardedLoggerTests
         };
         using var subscription = new LogSubscription(options, (KeyChange _) => { });
 
-        Waiting.Until(() => warnings.Count("log records only group a") == 1, "the logger warns");
         Waiting.Until(() => warnings.Count("subscription follows only group a") == 1, "the subscription warns");
         Assert.True(subscription.IsPartial);
         using var watch = new KeyWatch(new Guid(status.ClusterId.Span), [$"{home.FeedEndpoint}"], "key"u8);
@@ -93,7 +93,36 @@ public sealed class ShardedLoggerTests
         await Waiting.UntilAsync(
             async () => (await client.SetAsync(atB, "x")).IsOk && watch.TryReceive(TimeSpan.FromSeconds(0.2), out _),
             "the watch has a change of the other group");
-        Assert.Equal(2, warnings.Count(" only group "));
+        Assert.Equal(1, warnings.Count(" only group "));
+        Assert.Null(logger.FindingOf(FindingCatalogue.LoggerMissesShards));
+    }
+
+    [Fact]
+    public void A_group_that_a_logger_could_not_record_does_not_join_and_a_logger_that_misses_one_says_so()
+    {
+        using var store = new RunningStore();
+        using var folder = new TemporaryDirectory();
+        RunningServer other = store.Start("other");
+        LoggerCluster At(string id, RunningServer server) =>
+            RunningLogger.Cluster(id, Path.Combine(folder.Path, id), HostEndpoint.Parse(server.JoinAddress, "-join"));
+        LoggerCluster[] both = [At("log0", store.Home), At("log1", other)];
+        store.Init();
+        using (var listing = new RunningLogger(both))
+        {
+            listing.WaitFor("log0", 1);
+            Assert.Equal(ExitCodes.Failed, store.TryRun("shards", "join", "b", store.Start("b").ClientAddress));
+            Assert.Contains("log0 records several clusters", store.Program.Error);
+        }
+        using var closed = new RunningReplica(
+            "c", Path.Combine(folder.Path, "c"), change: options => options with { JoinListenEndpoint = null });
+        Assert.Equal(ExitCodes.Failed, store.TryRun("shards", "join", "c", $"{closed.Client}"));
+        Assert.Contains("-hjoin", store.Program.Error);
+
+        store.Join("b");
+        using var logger = new RunningLogger(both);
+
+        Waiting.Poll(() => logger.FindingOf(FindingCatalogue.LoggerMissesShards) is not null, "it says so");
+        Assert.NotEqual(ExitCodes.Ok, store.TryRun("status", "-check"));
     }
 
     private sealed class Warnings : ILoggerFactory, ILogger
