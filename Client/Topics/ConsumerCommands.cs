@@ -85,6 +85,8 @@ internal sealed class ConsumerCommands(CommandContext context)
                     };
                     bool isNew = await topics.FindConsumerAsync(share.Topic, share.Consumer).ConfigureAwait(false)
                         is null;
+                    if (isNew && kind.IsShare())
+                        await topics.NoteOmittedJobsAsync(share.Topic, share.Consumer).ConfigureAwait(false);
                     await topics.Cluster.Topics.ApplyAsync(share, topics.Stop).ConfigureAwait(false);
                     if (isNew)
                         topics.NoteNewConsumer(share.Topic, share.Consumer);
@@ -115,6 +117,8 @@ internal sealed class ConsumerCommands(CommandContext context)
                     string name = NameOf(parsed);
                     ConsumerDescription? old = await topics.FindConsumerAsync(topic.Name, name).ConfigureAwait(false);
                     await LagCheck.WarnAsync(topics, topic.Name, parsed.GetValue(to)).ConfigureAwait(false);
+                    if (old is null && parsed.GetValue(to) == TopicPosition.Beginning)
+                        await NoteOmittedAsync(topics, topic, name).ConfigureAwait(false);
                     await topic.ResetConsumerAsync(name, parsed.GetValue(to)!, parsed.GetValue(partition), topics.Stop)
                         .ConfigureAwait(false);
                     if (old is null)
@@ -144,6 +148,15 @@ internal sealed class ConsumerCommands(CommandContext context)
         _ => throw ChorusException.Usage(
             "name one kind of consumer", "Pass -shared, -ordered, -order-by-key, -fifo, -no-order-by-key or -no-fifo"),
     };
+
+    // With -history, a reset to the start reaches the Loggers, and omits nothing.
+    private static async Task NoteOmittedAsync(TopicOperations topics, TopicClient topic, string consumer)
+    {
+        var reading = new TopicReading(topic.Requests, topic.Name, new ReadOptions());
+        if (await topics.DescribeOmittedAsync(topic.Name, consumer).ConfigureAwait(false) is { } omitted
+            && !await reading.HasHistoryAsync(topics.Stop).ConfigureAwait(false))
+            topics.NoteOmitted(topic.Name, consumer, omitted);
+    }
 
     private static async Task NoteSkippedAsync(TopicOperations topics, string topic, ConsumerDescription old)
     {

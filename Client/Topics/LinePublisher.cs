@@ -22,7 +22,10 @@ internal sealed class LinePublisher(
     // The tag and the length of a message in its batch.
     private const int FramingBytes = 4;
 
-    private readonly Dictionary<string, (TopicClient Topic, int Partitions)> _opened = [];
+    // An interrupted run leaves unstored lines only within its last window, which is smaller.
+    private const long HeldBytesMax = 64 << 20;
+
+    private readonly Dictionary<string, Target> _opened = [];
     private long _acknowledged;
     private long _duplicates;
     private long _lines;
@@ -83,6 +86,8 @@ internal sealed class LinePublisher(
             }
         }
         await Window.FinishAllAsync().ConfigureAwait(false);
+        foreach (Target target in _opened.Values)
+            target.Input.End();
     }
 
     // A failure is noticed at once, also while the input is idle.
@@ -110,16 +115,39 @@ internal sealed class LinePublisher(
         if (bytes > bytesMax)
             throw TooLarge(number, bytesMax);
         string name = TopicOf(read, number);
-        if (!_opened.TryGetValue(name, out (TopicClient Topic, int Partitions) target))
+        if (!_opened.TryGetValue(name, out Target? target))
+            _opened[name] = target = await OpenAsync(topic ?? topics.Topic(name)).ConfigureAwait(false);
+        ProducerInput input = target.Input;
+        int? named = options.Partition ?? read.Partition;
+        ulong content = input.Add(number, read.Message, named ?? read.Origin);
+        if (input.IsStored(number, read.Message, named, read.Origin))
         {
-            target.Topic = topic ?? topics.Topic(name);
-            target.Partitions = await OpenAsync(target.Topic).ConfigureAwait(false);
-            _opened[name] = target;
+            _acknowledged++;
+            _duplicates++;
         }
-        int? partition = options.Partition ?? read.Partition ?? (read.Origin % target.Partitions);
-        PublishOptions own = options with { Sequence = number, Partition = partition };
-        Task<PublishResult> publish = target.Topic.Publisher.PublishAsync(read.Message, own);
-        Window.Add(new SentLine(number, publish), publish, bytes + BytesPerLine);
+        else
+        {
+            int? partition = named ?? (read.Origin % input.Partitions);
+            PublishOptions own = options with { Sequence = number, Partition = partition, Content = content };
+            target.Held.Enqueue(new HeldLine(read.Message, own, bytes + BytesPerLine));
+            target.HeldBytes += bytes + BytesPerLine;
+        }
+        if (!input.IsInDoubt)
+            await SendHeldAsync(target).ConfigureAwait(false);
+        else if (target.HeldBytes > HeldBytesMax)
+            throw input.Differs();
+    }
+
+    private async ValueTask SendHeldAsync(Target target)
+    {
+        while (target.Held.TryDequeue(out HeldLine line))
+        {
+            Task<PublishResult> publish = target.Topic.Publisher.PublishAsync(line.Message, line.Options);
+            Window.Add(new SentLine(line.Options.Sequence, publish), publish, line.Bytes);
+            if (target.Held.Count > 0)
+                await Window.MakeRoomAsync().ConfigureAwait(false);
+        }
+        target.HeldBytes = 0;
     }
 
     private static ChorusException TooLarge(long number, int bytesMax = TopicLimits.BatchBytesMax) =>
@@ -140,14 +168,17 @@ internal sealed class LinePublisher(
             "Leave the topic out, so that each message returns to its own, or give salvage one topic");
     }
 
-    // The number of partitions.
-    private async Task<int> OpenAsync(TopicClient target)
+    private async Task<Target> OpenAsync(TopicClient client)
     {
-        if (await target.Requests.FindAsync(target.Name, false, topics.Stop).ConfigureAwait(false) is { } found)
-            return found.Partitions.Count;
-        TopicResult created = await target.Requests.OpenAsync(target.Name).ConfigureAwait(false);
-        topics.Warn(TopicOperations.CreatedNote(target.Name));
-        return (int)created.Partitions;
+        string producer = options.Producer!;
+        TopicInfo? found = await client.Requests.FindAsync(client.Name, ProducerInput.QueryFor(producer), topics.Stop)
+            .ConfigureAwait(false);
+        if (found is null)
+        {
+            found = await client.Requests.FindOrCreateAsync(client.Name).ConfigureAwait(false);
+            topics.Warn(TopicOperations.CreatedNote(client.Name));
+        }
+        return new Target(client, new ProducerInput(producer, found));
     }
 
     private void NoteBareCarriageReturn(byte[] line)
@@ -180,9 +211,10 @@ internal sealed class LinePublisher(
     {
         ChorusException cause =
             error is ChorusClientException known ? TopicErrors.Explain(known) : CommandErrors.Explain(error);
-        if (_acknowledged == 0 && Window.Oldest is null)
+        if (cause.Code == ProducerInput.OtherContent || (_acknowledged == 0 && Window.Oldest is null))
             return cause;
-        long first = Window.Oldest?.Number ?? _lines + 1;
+        long first = _opened.Values.SelectMany(target => target.Held.Take(1)).Select(line => line.Options.Sequence)
+            .Append(Window.Oldest?.Number ?? _lines + 1).Min();
         string again = "To continue without duplicates, publish all lines again with " + (options.IsBrief
             ? $"-producer {options.Producer} within ten minutes (only a name that you chose lasts seven days)"
             : "the same -producer");
@@ -192,4 +224,14 @@ internal sealed class LinePublisher(
     }
 
     private sealed record SentLine(long Number, Task<PublishResult> Publish);
+
+    private readonly record struct HeldLine(TopicMessage Message, PublishOptions Options, int Bytes);
+
+    private sealed record Target(TopicClient Topic, ProducerInput Input)
+    {
+        // The lines that are not stored, while the input up to them may still differ from that of an earlier run.
+        public Queue<HeldLine> Held { get; } = [];
+
+        public long HeldBytes { get; set; }
+    }
 }

@@ -26,7 +26,7 @@ internal sealed class PublishCommand(CommandContext context)
         TopicCommandParts.PartitionFlag("the partition (default: by the key, or else spread over all)");
 
     private readonly FlagOption<string?> _producer = Flag.Value<string?>(
-        "producer", "NAME", "skip the lines, by their numbers, that this name has published, for up to seven days",
+        "producer", "NAME", "for seven days, skip the lines that this name has published, and refuse other input",
         text => text.Length is > 0 and <= TopicLimits.NameLengthMax ? text
             : throw ChorusException.Usage($"-producer: the name must have 1 to {TopicLimits.NameLengthMax} characters"),
         null, null).WithoutVariable();
@@ -151,6 +151,20 @@ internal sealed class PublishCommand(CommandContext context)
             (step.Producer, step.Lasting) = (producer, true);
             step.Sequences.Add(1);
         }
-        return await topics.PublishAsync(TopicWords.ToTimer(step, timer)).ConfigureAwait(false);
+        step = TopicWords.ToTimer(step, timer);
+        if (producer is not null)
+            step.Content = await CompareAsync(topics, step, partition).ConfigureAwait(false);
+        return await topics.PublishAsync(step).ConfigureAwait(false);
+    }
+
+    // One message is an input of one line. Another one may go to a partition that does not know the producer.
+    private static async Task<ulong> CompareAsync(TopicOperations topics, TopicStep step, int? partition)
+    {
+        TopicInfo? found = await topics.Cluster.Topics
+            .FindAsync(step.Topic, ProducerInput.QueryFor(step.Producer), topics.Stop).ConfigureAwait(false);
+        var input = new ProducerInput(step.Producer, found ?? new TopicInfo());
+        ulong content = input.Add(1, TopicMessages.Parser.ParseFrom(step.Messages).Messages[0], partition);
+        input.End();
+        return content;
     }
 }

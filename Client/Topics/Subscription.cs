@@ -137,13 +137,13 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic, Me
     private async Task ConsumeAsync(string consumer)
     {
         ConsumeOptions options = Options(new ConsumeOptions());
+        bool isNew = await PrepareConsumerAsync(consumer, options).ConfigureAwait(false);
+        options = options with { IncludesHistory = isNew && From == TopicPosition.Beginning };
         var loop = new ConsumerLoop(topic, consumer, options)
         {
-            OnOmitted = omitted => topics.Warn(
-                $"note: new consumer {consumer} omits {omitted} that only a Logger has. To get them, create it with "
-                    + $"-from start, or run Client consumer reset {topic.Name} {consumer} -to start"),
+            OnOmitted = omitted => topics.NoteOmitted(topic.Name, consumer, omitted),
         };
-        if (await PrepareConsumerAsync(consumer, options).ConfigureAwait(false))
+        if (isNew)
             loop.OnJoined = () => topics.NoteNewConsumer(topic.Name, consumer);
         await foreach ((List<StoredMessage> page, OwnedPartition owned) in
             loop.ReadAsync(topics.Stop).ConfigureAwait(false))
@@ -180,8 +180,8 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic, Me
         }
         try
         {
-            // Otherwise the join that follows creates it, at the oldest message.
-            if (From is not null && (!_wasMissing || From != TopicPosition.End))
+            // Otherwise the loop that follows creates it, at the oldest message.
+            if (From is not null && From != TopicPosition.Beginning && (!_wasMissing || From != TopicPosition.End))
                 await topic.ResetConsumerAsync(consumer, From, null, topics.Stop).ConfigureAwait(false);
             return true;
         }

@@ -31,6 +31,25 @@ internal sealed record TopicOperations(
     public void NoteNewConsumer(string topic, string consumer) =>
         Warn($"note: created consumer {consumer} of topic {topic}");
 
+    /// <summary>Says what a new ordered consumer leaves out.</summary>
+    public void NoteOmitted(string topic, string consumer, string omitted) => Warn(
+        $"note: new consumer {consumer} omits {omitted} that only a Logger has. To get them, delete it, and create it "
+            + $"with Client subscribe {topic} -consumer {consumer} -from start");
+
+    /// <summary>The same for a shared one, before it is created.</summary>
+    public async Task NoteOmittedJobsAsync(string topic, string consumer)
+    {
+        if (await DescribeOmittedAsync(topic, consumer).ConfigureAwait(false) is { } omitted)
+            Warn($"note: new consumer {consumer} omits {omitted} that only a Logger has, and that cannot be jobs");
+    }
+
+    /// <summary>What a consumer would omit if it began at the replicas' oldest message; null if it exists.</summary>
+    public async Task<string?> DescribeOmittedAsync(string topic, string consumer) =>
+        await Cluster.Topics.FindAsync(topic, false, Stop).ConfigureAwait(false) is { } found
+            ? await new NewConsumer(Cluster.Topics, topic, consumer).DescribeOmittedAsync(found, Stop)
+                .ConfigureAwait(false)
+            : null;
+
     /// <summary>Publishes one message and prints its place, or sets a timer and prints its due time.</summary>
     public async Task<int> PublishAsync(TopicStep step)
     {

@@ -98,14 +98,15 @@ internal sealed class WorkCommand(CommandContext context)
         return command;
     }
 
-    private static async Task CheckDeadLettersAsync(
-        TopicOperations topics, DeadLetterTopic deadLetters, CommandHandler handler)
+    private static async Task PrepareAsync(
+        TopicOperations topics, WorkerOptions options, DeadLetterTopic deadLetters, CommandHandler handler)
     {
         for (int failures = 1; ; failures++)
         {
             try
             {
                 await deadLetters.CheckAsync("-dead-letters topic", topics.Stop).ConfigureAwait(false);
+                await topics.NoteOmittedJobsAsync(options.Topic, options.Consumer).ConfigureAwait(false);
                 return;
             }
             catch (InvalidOperationException error)
@@ -224,7 +225,7 @@ internal sealed class WorkCommand(CommandContext context)
         try
         {
             var letters = new DeadLetterTopic(topics.Cluster.Topics, deadLetters, options.Topic, options.Consumer);
-            await CheckDeadLettersAsync(topics, letters, handler).ConfigureAwait(false);
+            await PrepareAsync(topics, options, letters, handler).ConfigureAwait(false);
             TimeSpan grace = TimeSpan.FromSeconds(parsed.GetValue(_grace));
             var runner = new JobRunner(topics.Cluster.Topics, options, deadLetters, handler);
             isAtEnd = await WorkAsync(topics, options, runner, stopsAtEnd, grace).ConfigureAwait(false);

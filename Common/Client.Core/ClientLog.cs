@@ -53,7 +53,7 @@ internal static partial class ClientLog
 
     [LoggerMessage(843, LogLevel.Warning,
         "New consumer {Consumer} of topic {Topic} omits {Messages} that only a Logger has. To get them, set "
-            + "IncludesHistory before a consumer's first start, or reset it to the start")]
+            + "IncludesHistory before a consumer's first start")]
     internal static partial void HistoryOmitted(this ILogger logger, string consumer, string topic, string messages);
 
     [LoggerMessage(844, LogLevel.Warning,

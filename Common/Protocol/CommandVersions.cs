@@ -76,6 +76,9 @@ internal static class CommandVersions
     /// <summary>The name of a publish stands for one content.</summary>
     public const byte CheckedRepeats = 11;
 
+    /// <summary>A partition remembers the offset of Kafka's DeleteRecords.</summary>
+    public const byte Purges = 11;
+
     /// <summary>The highest that this program knows.</summary>
     public const byte Newest = 11;
 

@@ -12,6 +12,15 @@ internal static class MarkerKeys
     /// <summary>The first key that sorts after all markers.</summary>
     public static ReadOnlySpan<byte> Until => "_chorus/txn0"u8;
 
+    /// <summary>Whether a command is an EDIT of several steps that begins with a marker.</summary>
+    /// <remarks>
+    /// The store may refuse it for its idempotency key. So it must have a condition, because readers of changes look
+    /// for the outcome of no other edit.
+    /// </remarks>
+    public static bool IsMarked(in StoreCommand command) =>
+        command.Operation == KvCommand.Types.Operation.Edit && command.Key.StartsWith(Prefix)
+        && command.View.IsRelative && KvEditReader.HasMore(command.Bytes);
+
     /// <summary>Whether a listing or a watch of a prefix includes a key.</summary>
     public static bool IsShownUnder(this ReadOnlySpan<byte> key, ReadOnlySpan<byte> prefix) =>
         key.StartsWith(prefix) && (!key.StartsWith(Prefix) || prefix.StartsWith("_chorus"u8));

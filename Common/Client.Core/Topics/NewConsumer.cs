@@ -58,16 +58,13 @@ internal sealed class NewConsumer(TopicRequests requests, string name, string co
         }
     }
 
-    /// <summary>
-    /// What it would omit, and new consumers of HTTP and Kafka would get, as in "3 older messages"; null if nothing.
-    /// </summary>
+    /// <summary>What it would omit, and a Logger has, as in "3 older messages"; null if nothing.</summary>
     public async Task<string?> DescribeOmittedAsync(TopicInfo topic, CancellationToken cancellation)
     {
         if (!IsTrimmed(topic) || !await IsMissingAsync(cancellation).ConfigureAwait(false))
             return null;
         var sources = new TopicSources(requests.Client, name);
-        await sources.LoggersAsync(cancellation).ConfigureAwait(false);
-        if (!sources.ExpectsLogger)
+        if (await sources.LoggersAsync(cancellation).ConfigureAwait(false) is not [_, ..] && !sources.ExpectsLogger)
             return null;
         ulong?[] firsts = await FindFirstsAsync(topic, sources, cancellation).ConfigureAwait(false);
         long count = topic.Partitions.Zip(firsts, (kept, first) => (long)kept.First - (long)(first ?? 0))

@@ -197,6 +197,7 @@ internal sealed class PublishLane(
                 Messages = UnsafeByteOperations.UnsafeWrap(bytes),
                 Sequences = { isNamed ? messages.Select(message => message.Sequence) : [messages[^1].Sequence] },
                 After = _sent.Count > 0 ? _lastSent : 0,
+                Content = messages[^1].Options.Content,
             };
             if (first.Options.ExpectedOffset is { } offset)
                 step.Offset = (ulong)offset;

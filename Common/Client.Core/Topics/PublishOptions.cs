@@ -37,6 +37,9 @@ public sealed record PublishOptions
     /// <summary>Whether <see cref="Producer"/> is remembered for ten minutes only.</summary>
     internal bool IsBrief { get; init; }
 
+    /// <summary>See <see cref="TopicStep.Content"/>.</summary>
+    internal ulong Content { get; init; }
+
     internal static PublishOptions None { get; } = new();
 
     private bool HasKey => Key is not null || KeyData is not null;

@@ -12,6 +12,13 @@ internal sealed class IdempotencyKey(string? caller, string key)
     private const int LengthMax = 255;
     private const int HashBytes = 16;
 
+    // Chorus' clients begin the keys that they make up with this. Those meet no other content, and cost less memory.
+    private const string RandomPrefix = "chorus-random:";
+
+    /// <summary>The name under which the cluster refuses other content; empty if it need not remember one.</summary>
+    public byte[] RequestName =>
+        key.StartsWith(RandomPrefix, StringComparison.Ordinal) ? [] : Encoding.ASCII.GetBytes(HashWith());
+
     /// <summary>Null if the request has no such header.</summary>
     public static IdempotencyKey? Of(HttpContext context)
     {
@@ -34,8 +41,8 @@ internal sealed class IdempotencyKey(string? caller, string key)
 
     /// <summary>A name for the request. Replicas of all releases must compute the same.</summary>
     /// <remarks>
-    /// It covers the caller, so that one cannot suppress the writes of another, and the content, so that a key that is
-    /// used again by mistake loses none.
+    /// It covers the caller, so that one cannot suppress the writes of another, and the content, so that only a true
+    /// repeat is skipped.
     /// </remarks>
     public string HashWith(params ReadOnlySpan<byte[]> content)
     {

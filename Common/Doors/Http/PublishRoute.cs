@@ -41,6 +41,8 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
         var lane = PostedLane.Of(context, key);
         string? hash = key is null ? null : HashOf(key, messages);
         string producer = lane?.Producer ?? (hash is null ? "" : "http:" + hash);
+        // A lane exists so that the cluster need not remember each of its requests.
+        ByteString requestName = ByteString.CopyFrom(lane is null ? key?.RequestName ?? [] : []);
         // The cluster would put all single messages of a lane that have no key into one partition.
         bool spreadsOne = lane is not null && messages is [{ Partition: null, Message.HasKey: false }];
         bool hasConditions = TopicConditions.Of(context).MustExist;
@@ -126,6 +128,7 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
                 TopicId = opened?.TopicId ?? 0,
                 Messages = BatchOf(part.Select(index => messages[index])).ToByteString(),
                 Producer = producer,
+                RequestName = requestName,
             };
             if (hash is not null)
                 step.Sequences.Add(lane?.SequenceOf(hash) ?? 1);
@@ -244,7 +247,8 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
             TopicResult[][] results = await Task.WhenAll(commands).ConfigureAwait(false);
             return [.. stored, .. results.Select(one => one[0])];
         }
-        catch (Exception error) when (Problem.Of(error) is { } problem)
+        // The name belongs to the whole topic, so no partition has taken its messages.
+        catch (Exception error) when (Problem.Of(error) is { Code: not TopicProblems.OtherContent } problem)
         {
             var fields = new JsonObject { ["partial"] = true };
             // A client that has batched the messages of several callers must tell each what became of its own.

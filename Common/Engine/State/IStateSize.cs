@@ -11,4 +11,7 @@ internal interface IStateSize
 
     /// <summary>Whether a valid command may enlarge the current state. Only on the thread that applies.</summary>
     bool Grows(ReadOnlySpan<byte> command);
+
+    /// <summary>How users can make room for a command that the quota has refused. Any thread.</summary>
+    string HowToShrink(ReadOnlySpan<byte> refused) => "Delete data";
 }

@@ -120,6 +120,21 @@ public sealed class KvStateMachine : IStateMachine, IStateParts, IStateSize, IKe
     bool IStateSize.Grows(ReadOnlySpan<byte> command) => Growth(new StoreCommand(command), looksUp: true) > 0;
 
     /// <inheritdoc/>
+    string IStateSize.HowToShrink(ReadOnlySpan<byte> refused)
+    {
+        long nameBytes = _topics.NameBytes;
+        if (nameBytes > ((IStateSize)this).UsedBytes / 2)
+        {
+            return $"Idempotency keys and producer names take {nameBytes} bytes, for ten minutes and seven days. Use "
+                + "fewer, such as one for each batch";
+        }
+        // No listing shows the markers, so their owner may find nothing to delete.
+        return MarkerKeys.IsMarked(new StoreCommand(refused))
+            ? "Each transaction with an idempotency key takes memory for ten minutes. Send fewer, delete keys or timers"
+            : "Delete keys or timers";
+    }
+
+    /// <inheritdoc/>
     public int ExpectsAhead => _store.Entries.Count < _options.LookaheadEntriesMin ? 0 : KvLookahead.Distance;
 
     /// <inheritdoc/>
@@ -140,6 +155,8 @@ public sealed class KvStateMachine : IStateMachine, IStateParts, IStateSize, IKe
             return Code.Refused;
         if (read.Part == StorePart.Shards)
             return ApplyShardStep(index, timeMicros, read, response);
+        if (MarkerKeys.IsMarked(read))
+            return _topics.ApplyMarked(index, timeMicros, read, response);
         // The topics run a transaction: they check their conditions, have the keys changed, and then change.
         return (read.IsTransaction ? _topics : part).Apply(index, timeMicros, read, response);
     }

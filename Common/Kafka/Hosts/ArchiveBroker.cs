@@ -3,6 +3,7 @@ using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Chorus.Common.Reading;
 using Chorus.Kafka.Port;
+using Chorus.Kafka.Topics;
 
 namespace Chorus.Kafka.Hosts;
 
@@ -33,11 +34,13 @@ internal sealed class ArchiveBroker(LoggerView view, string record, ArchivePages
         if (doubt is { AllowsAnswer: false })
             (info, doubt) = await pages.FindCurrentAsync(topic, _ => true, cancellation).ConfigureAwait(false);
         // Clients take an unknown topic for a deleted one.
-        return doubt is null || (info is not null && doubt.AllowsAnswer) ? info : throw doubt.ToException();
+        return doubt is null || (info is not null && doubt.AllowsAnswer)
+            ? info.WithoutPurged()
+            : throw doubt.ToException();
     }
 
-    public ValueTask<ulong> FirstOffsetAsync(TopicInfo topic, int partition, CancellationToken cancellation) =>
-        pages.FirstOffsetAsync(topic, partition, cancellation);
+    public async ValueTask<ulong> FirstOffsetAsync(TopicInfo topic, int partition, CancellationToken cancellation) =>
+        topic.NotPurged(partition, await pages.FirstOffsetAsync(topic, partition, cancellation).ConfigureAwait(false));
 
     public TieredPartition Open(string topic) => pages.Open(topic);
 }

@@ -1,5 +1,6 @@
 using System.Text;
 using Chorus.Common.Client;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Common.Reading;
 using Chorus.Kafka.Port;
@@ -26,16 +27,17 @@ internal sealed class KafkaClusterStore(
 
     public bool ServesHistory => pages.ServesHistory;
 
-    public ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation)
+    public async ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation)
     {
         ShardGroup? group = lookups.GroupOf(ShardSlots.Of(Encoding.ASCII.GetBytes(topic)));
-        return lookups.RunAsync(group, token => pages.FindAsync(topic, token), cancellation);
+        return (await lookups.RunAsync(group, token => pages.FindAsync(topic, token), cancellation)
+            .ConfigureAwait(false)).WithoutPurged();
     }
 
-    public ValueTask<ulong> FirstOffsetAsync(TopicInfo topic, int partition, CancellationToken cancellation) =>
-        pages.FirstOffsetAsync(topic, partition, cancellation);
+    public async ValueTask<ulong> FirstOffsetAsync(TopicInfo topic, int partition, CancellationToken cancellation) =>
+        topic.NotPurged(partition, await pages.FirstOffsetAsync(topic, partition, cancellation).ConfigureAwait(false));
 
-    public TopicInfo WithTrimmedOffsets(TopicInfo topic) => pages.WithTrimmedOffsets(topic);
+    public TopicInfo WithTrimmedOffsets(TopicInfo topic) => pages.WithTrimmedOffsets(topic).WithoutPurged();
 
     public TieredPartition Open(string topic) => pages.Open(topic);
 
@@ -61,7 +63,8 @@ internal sealed class KafkaClusterStore(
     {
         if (partitions == 0)
             return false;
-        TopicStep step = KafkaTopicAdmin.Creation(topic, partitions);
+        // A mere look creates the topic, and must not choose a limit for those who publish to it later.
+        TopicStep step = KafkaTopicAdmin.Creation(topic, TopicState.Defaults, partitions);
         TopicReply reply = await requests.TryAsync(step, default).ConfigureAwait(false);
         return reply.Failure is Failure.None or Failure.Exists ? true : throw TopicException.Of(reply);
     }

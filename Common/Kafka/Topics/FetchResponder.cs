@@ -87,12 +87,32 @@ internal sealed class FetchResponder(
                 _history.Topics.Clear();
             if (read.Outcome == ReadOutcome.Gap)
                 await CheckForGapAsync(slot, read.Next).ConfigureAwait(false);
+            if (read.Page.HasMessages && read.Logger is not null)
+                await CheckForPurgeAsync(slot).ConfigureAwait(false);
             return read.Page.HasMessages ? read.Page : null;
         }
         catch (Exception error) when (KafkaCall.IsStoreFailure(error))
         {
             slot.Error = call.Unreachable();
             return null;
+        }
+    }
+
+    // A consumer that is behind does not look its topic up again, and a Logger goes on to serve what was purged since.
+    private async Task CheckForPurgeAsync(FetchSlot slot)
+    {
+        try
+        {
+            TopicInfo? topic = await lookups.FindAsync(slot.Topic.Name, call.Closed).ConfigureAwait(false);
+            if (topic?.Files != slot.Topic.Files || topic.Partitions[slot.Partition].Purged <= (ulong)slot.Offset)
+                return;
+            slot.Range!.Purged = topic.Partitions[slot.Partition].Purged;
+            slot.Error = KafkaError.OffsetOutOfRange;
+            _history.Topics.Clear();
+        }
+        catch (Exception error) when (KafkaCall.IsStoreFailure(error))
+        {
+            slot.Error = call.Unreachable();
         }
     }
 
@@ -112,7 +132,7 @@ internal sealed class FetchResponder(
         {
             ReadResult start = await _port.Store.Open(topic.Name).FindFirstAsync(topic.Id, slot.Partition, call.Closed)
                 .ConfigureAwait(false);
-            first = start.GapEnd ?? throw start.ToException();
+            first = topic.NotPurged(slot.Partition, start.GapEnd ?? throw start.ToException());
             if (first > (ulong)slot.Offset)
                 _resets.Note(topic, slot.Partition, first);
         }
@@ -139,6 +159,8 @@ internal sealed class FetchResponder(
                     slot.Page = await ReceiveAsync(slot, reading).ConfigureAwait(false);
                     _bytesUnderWay -= slot.PageBytes;
                 }
+                if (slot.Page is not null && _port.Store.IsArchive)
+                    await CheckForPurgeAsync(slot).ConfigureAwait(false);
                 WritePartition(slot);
                 // The page of a wait has other readers.
                 if (slot.Reading is not null)
@@ -169,6 +191,10 @@ internal sealed class FetchResponder(
 
     private void WritePartition(FetchSlot slot)
     {
+        // The replicas may have trimmed records after the purge too, which the consumer must still get from a Logger.
+        if (slot is { Error: KafkaError.OffsetOutOfRange, Range: { } range, Topic.Archived: true }
+            && (ulong)slot.Offset < range.Purged)
+            _resets.Note(slot.Topic, slot.Partition, range.Purged);
         if (slot.Error == KafkaError.KafkaStorageError && !request.KnowsStorageError)
             slot.Error = KafkaError.NotLeaderOrFollower;
         if (slot.Error != KafkaError.None)

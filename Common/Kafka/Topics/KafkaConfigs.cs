@@ -36,7 +36,7 @@ internal static class KafkaConfigs
         "segment.bytes", "segment.index.bytes", "segment.jitter.ms", "segment.ms", "unclean.leader.election.enable",
     ];
 
-    /// <summary>Those of a topic that a Kafka client creates: as in Kafka, seven days and no size.</summary>
+    /// <summary>Those of a topic that CreateTopics creates: as in Kafka, seven days and no size.</summary>
     public static TopicSettings Defaults => new(TopicState.Defaults) { AgeMs = TopicLimits.DefaultAgeMs };
 
     /// <summary>The settings of a topic, by name. Kafka's size limit is that of one partition.</summary>

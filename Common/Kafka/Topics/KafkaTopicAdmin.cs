@@ -16,12 +16,12 @@ internal sealed class KafkaTopicAdmin(TopicRequests requests, KafkaTopics topics
     public static readonly KafkaOutcome WrongCount =
         new(KafkaError.InvalidPartitions, $"a topic must have 1 to {TopicLimits.PartitionsMax} partitions");
 
-    /// <summary>The step that creates a topic with Kafka's retention, and Java's partitions for keys.</summary>
-    public static TopicStep Creation(string topic, int partitions) => new()
+    /// <summary>The step that creates a topic with Java's partitions for keys.</summary>
+    public static TopicStep Creation(string topic, TopicSettings settings, int partitions) => new()
     {
         Kind = Kind.CreateWithPartitioner,
         Topic = topic,
-        Settings = new(KafkaConfigs.Defaults) { Partitions = (uint)partitions, Partitioner = Partitioner.Murmur2 },
+        Settings = new(settings) { Partitions = (uint)partitions, Partitioner = Partitioner.Murmur2 },
     };
 
     /// <summary>What a client is told of a step that has failed.</summary>
@@ -130,7 +130,7 @@ internal sealed class KafkaTopicAdmin(TopicRequests requests, KafkaTopics topics
         long offset = cut.Offset == DeleteRecordsRequest.HighWatermark ? (long)range.End : cut.Offset;
         if (offset < 0 || offset > (long)range.End)
             return new(partition, LowWatermark: -1, KafkaError.OffsetOutOfRange);
-        var step = new TopicStep { Kind = Kind.Trim, Partition = (uint)partition, Offset = (ulong)offset };
+        TopicStep step = new() { Kind = Kind.Trim, Partition = (uint)partition, Offset = (ulong)offset, Purges = true };
         KafkaOutcome outcome = await ApplyAsync(call, found.Info, step).ConfigureAwait(false);
         long first = outcome.Error == KafkaError.None ? Math.Max((long)range.First, offset) : -1;
         return new(partition, first, outcome.Error);

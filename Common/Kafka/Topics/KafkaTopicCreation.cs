@@ -58,7 +58,7 @@ internal sealed class KafkaTopicCreation(SettingsWriter writer, KafkaTopics topi
         if (outcome.Error != KafkaError.None)
             return Refusal(asked.Name, outcome);
 
-        TopicStep step = KafkaTopicAdmin.Creation(asked.Name, partitions);
+        TopicStep step = KafkaTopicAdmin.Creation(asked.Name, KafkaConfigs.Defaults, partitions);
         WrittenSettings written = onlyChecks
             ? new(await CheckAbsentAsync(call, asked.Name).ConfigureAwait(false))
             : await writer.WriteAsync(call, step, change).ConfigureAwait(false);

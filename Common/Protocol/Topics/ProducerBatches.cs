@@ -20,4 +20,14 @@ internal static class ProducerBatches
             || (at > 0 ? known.Sequences[at - 1] < sequences[0] : known.Sequences.Count < CountMax);
         return wasOneBatch ? known.Ends[at] - (ulong)count : null;
     }
+
+    /// <summary>Whether a step has numbers that are stored, and its hash does not prove that it repeats them.</summary>
+    /// <remarks>Where the step or the stored batch has no hash, the numbers alone decide.</remarks>
+    public static bool Contradicts(this TopicRecord.Types.Producer known, TopicStep step)
+    {
+        if (step.Content == 0 || known.Contents is [] or [.., 0] || step.Sequences[0] > known.Sequences[^1])
+            return false;
+        int at = known.Sequences.IndexOf(step.Sequences[^1]);
+        return at < 0 || (known.Contents[at] != 0 && known.Contents[at] != step.Content);
+    }
 }

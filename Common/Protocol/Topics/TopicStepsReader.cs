@@ -90,6 +90,7 @@ internal sealed class TopicStepsReader
             step.Sequences.Clear();
             step.After = 0;
             step.Lasting = false;
+            step.Content = 0;
             step.Batches.Clear();
             step.Stage = null;
             step.KnowsPartitioner = false;
@@ -170,6 +171,9 @@ internal sealed class TopicStepsReader
                     break;
                 case (TopicStep.LastingFieldNumber, 0):
                     step.Lasting = fields.Number != 0;
+                    break;
+                case (TopicStep.ContentFieldNumber, 1):
+                    step.Content = fields.Number;
                     break;
                 case (TopicStep.BatchesFieldNumber, 2) when KafkaBatch.Parser.ParseOrNull(fields.Bytes) is { } batch:
                     step.Batches.Add(batch);

@@ -8,6 +8,9 @@ namespace Chorus.Web;
 /// <summary>The failures of topics as HTTP problems.</summary>
 internal static class TopicProblems
 {
+    /// <summary>The code of a request whose idempotency key stands for other content.</summary>
+    public const string OtherContent = "other_content";
+
     /// <summary>A step that was refused.</summary>
     public static Problem Of(TopicReply reply) =>
         Of(reply.Failure, reply.Message) is var problem && reply.Results is [{ HasOffset: true } actual]
@@ -29,6 +32,9 @@ internal static class TopicProblems
         Failure.WrongKind => new(409, "wrong_kind", "The consumer is of the other kind", detail),
         Failure.NoKey => new(400, "no_key", "A message has no key", detail, "Add ?key=KEY, or key to each message"),
         Failure.Compacted => new(409, "compacted", "The topic is compacted", detail),
+        Failure.OtherContent => new(
+            422, OtherContent, "The idempotency key is in use", detail,
+            "The first request has taken effect. Repeat it unchanged, or give a new request a new key"),
         Failure.Full => new(507, "topic_full", "Topic full", detail),
         Failure.Moving => new(503, "moving", "The slot is moving", detail),
         _ => new(409, "refused", "Not possible in the current cluster state", detail),

@@ -35,7 +35,8 @@ import { isMistyped, messageLanes, writeOnce } from "./writes.js";
 
 /**
  * @typedef {object} Repeatable
- * @property {string} [idempotencyKey] For ten minutes, a call with the same key and content changes nothing.
+ * @property {string} [idempotencyKey] For ten minutes, a call with the same key and content changes nothing, and one
+ *   with other content fails with the code `other_content`.
  * @property {AbortSignal} [signal] Ends the call with the signal's reason. The write may still be applied.
  */
 

@@ -4,7 +4,7 @@ import { ChorusError, isOutage } from "./errors.js";
 import { Lanes } from "./lanes.js";
 import { Retries } from "./retries.js";
 import { firstNameIn } from "./transaction.js";
-import { randomName } from "./values.js";
+import { randomKey } from "./values.js";
 
 /** @import { Item } from "./batches.js" */
 /** @import { Shipment } from "./lanes.js" */
@@ -74,7 +74,7 @@ export class SharedCalls {
    * @param {AbortSignal} [signal]
    */
   async transact(transaction, signal) {
-    const key = randomName();
+    const key = randomKey();
     const body = JSON.stringify(transaction);
     const alone = { path: "/txn", body, headers: { "Idempotency-Key": key }, subject: firstNameIn(transaction) };
     const json = `{"idempotency_key":"${key}","transaction":${body}}`;

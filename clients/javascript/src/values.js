@@ -190,6 +190,9 @@ export function segmentOf(name) {
 /** 128 random bits as text. Pages without TLS have no randomUUID. */
 export const randomName = () => crypto.getRandomValues(new Uint32Array(4)).join("-");
 
+/** An idempotency key for one call. By its prefix the cluster knows that it need not remember the call's content. */
+export const randomKey = () => `chorus-random:${randomName()}`;
+
 /**
  * Other languages write ids of 64 bits as numbers, and a rounded one names something else.
  * @param {string} json It must be valid.

@@ -3,7 +3,7 @@
 import { ChorusError, hasCode, isOutage } from "./errors.js";
 import { LaneNames } from "./lane-names.js";
 import { AGAIN, IN_HALVES, Lanes } from "./lanes.js";
-import { randomName } from "./values.js";
+import { randomKey } from "./values.js";
 
 /** @import { Item } from "./batches.js" */
 /** @import { Shipment } from "./lanes.js" */
@@ -20,11 +20,13 @@ const STEPS_MAX = 127;
 /**
  * @param {Servers} servers
  * @param {Request} request
+ * @param {string} [idempotencyKey]
  */
-export async function writeOnce(servers, request, idempotencyKey = randomName()) {
+export async function writeOnce(servers, request, idempotencyKey) {
+  const isGiven = idempotencyKey !== undefined;
   // A null would become the same key for all calls.
-  if (typeof idempotencyKey !== "string") throw new TypeError("idempotencyKey must be a string");
-  const headers = { "Idempotency-Key": encodeURIComponent(idempotencyKey) };
+  if (isGiven && typeof idempotencyKey !== "string") throw new TypeError("idempotencyKey must be a string");
+  const headers = { "Idempotency-Key": isGiven ? encodeURIComponent(idempotencyKey) : randomKey() };
   return (await servers.send({ ...request, headers })).json;
 }
 
@@ -63,7 +65,7 @@ async function publishTogether(servers, names, path, shipment) {
   if (isSecondTry) names.forget(path);
   const name = names.borrow(path);
   const lane = `&lane=${name.name}&number=${name.number}`;
-  const headers = { "Idempotency-Key": randomName() };
+  const headers = { "Idempotency-Key": randomKey() };
   const batch = batchOf(shipment, (messages) => `[${messages.map((message) => message.json)}]`);
   try {
     return [...(await servers.send({ path, lane, headers, batch, signal }, deadline)).json];

@@ -265,12 +265,12 @@ test("a client", { concurrency: true, timeout: 280_000 }, async (t) => {
   });
 
   it("lists markers only on request, and repeats no call that has the same idempotency key", async (name) => {
-    const same = { idempotencyKey: name };
+    const keyOf = (call) => ({ idempotencyKey: `${name} ${call}` });
     for (let round = 0; round < 2; round++) {
-      await chorus.delete(name, same);
-      await chorus.cancelTimer(name, "t", same);
-      await chorus.set(name, 1, same);
-      await chorus.schedule(name, 1, { after: "1h", name: "t", ...same });
+      await chorus.delete(name, keyOf("delete"));
+      await chorus.cancelTimer(name, "t", keyOf("cancel"));
+      await chorus.set(name, 1, keyOf("set"));
+      await chorus.schedule(name, 1, { after: "1h", name: "t", ...keyOf("schedule") });
     }
     assert.deepEqual([(await chorus.get(name)).json(), (await read(name)).timers], [1, 1]);
     assert.doesNotMatch((await collect(chorus.list(), 1))[0].key, /^_chorus/);

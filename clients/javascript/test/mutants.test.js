@@ -60,7 +60,7 @@ const MUTANTS = [
   {
     name: "a transaction has another key when it goes on alone",
     file: "shared-calls.js",
-    change: ['"Idempotency-Key": key', '"Idempotency-Key": randomName()'],
+    change: ['"Idempotency-Key": key', '"Idempotency-Key": randomKey()'],
     tests: "each read and transaction",
     failure: "nothing doubles",
   },

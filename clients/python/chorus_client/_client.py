@@ -186,7 +186,8 @@ class Chorus:
         """Applies all steps of a `with` block at its end, or none.
 
         Args:
-            idempotency_key: For ten minutes, a call with the same key and content changes nothing.
+            idempotency_key: For ten minutes, a call with the same key and content changes nothing, and one with other
+                content fails with the code `other_content`.
 
         Raises:
             ChorusError: With the code "condition_failed", if a condition does not hold.

@@ -18,6 +18,11 @@ def random_name() -> str:
     return os.urandom(16).hex()
 
 
+def random_key() -> str:
+    """An idempotency key for one call. By its prefix the cluster knows that it need not remember the call's content."""
+    return f"chorus-random:{random_name()}"
+
+
 class LaneNames:
     """The names by which the cluster recognizes repeated batches. Each takes room there, so they are used again.
 

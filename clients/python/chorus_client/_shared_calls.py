@@ -8,7 +8,7 @@ from typing import Any, NamedTuple, cast
 
 from ._batches import Item, Shipment
 from ._errors import ChorusError, is_outage
-from ._lane_names import random_name
+from ._lane_names import random_key
 from ._lanes import Carrier, Lanes
 from ._pool import RequestDeadline
 from ._retries import Retries
@@ -60,7 +60,7 @@ async def get(servers: Servers, key: str) -> Entry | None:
 
 async def transact(servers: Servers, body: bytes, subject: str) -> None:
     """Applies a transaction once."""
-    key = random_name()
+    key = random_key()
     alone = Request("/txn", body, {"Idempotency-Key": key}, "POST", subject=subject)
     json = b'{"idempotency_key":"%b","transaction":%b}' % (key.encode(), body)
     call = SharedCall(json, steps=1 + len(json) // STEP_BYTES, alone=alone)

@@ -7,7 +7,7 @@ from typing import Any
 
 from ._batches import Item, Shipment
 from ._errors import ChorusError, is_outage
-from ._lane_names import random_name
+from ._lane_names import random_key
 from ._lanes import AGAIN, IN_HALVES, Carrier, Lanes
 from ._retries import Retries
 from ._runtime import Batched, Request
@@ -73,7 +73,7 @@ async def acknowledge(servers: Servers, path: str, receipt: str, effects: Fields
 
 
 async def write_once(servers: Servers, request: Request, idempotency_key: str | None) -> Any:
-    key = random_name() if idempotency_key is None else escape("idempotency_key", idempotency_key)
+    key = random_key() if idempotency_key is None else escape("idempotency_key", idempotency_key)
     request = request._replace(headers={"Idempotency-Key": key}, method="POST")
     return (await servers.scope().writes.track(servers.send(request))).json
 
@@ -92,7 +92,7 @@ def prepare_publish(lanes: Lanes, shipment: Shipment) -> Request:
     shipment.on_end = lambda: names.give_back(lanes.target, name)
     return Request(
         lanes.path,
-        headers={"Idempotency-Key": random_name()},
+        headers={"Idempotency-Key": random_key()},
         method="POST",
         batch=batched(shipment, lambda messages: b"[%b]" % b",".join([message.json for message in messages])),
         lane=f"&lane={name.name}&number={name.number}",

@@ -86,7 +86,7 @@ class AsyncTests(unittest.IsolatedAsyncioTestCase):
         asyncio.get_running_loop().call_soon(first.cancel)
         self.assertEqual([place.offset for place in await others], list(range(1, 21)))
         self.assertEqual(requests(), 1)
-        await self.publish_all(range(3), idempotency_key="own")
+        await self.publish_all("aaa", idempotency_key="own")
         self.assertEqual(requests(), 4)
 
     async def test_messages_are_read_forwards_backwards_and_from_the_last_on(self):

@@ -384,8 +384,8 @@ class ClientTests(unittest.TestCase):
 
     def test_markers_are_listed_only_on_request_and_keep_a_call_from_being_repeated(self):
         for _ in range(2):
-            self.chorus.delete(self.name, idempotency_key="same")
-            self.chorus.set(self.name, 1, idempotency_key="same")
+            self.chorus.delete(self.name, idempotency_key="delete")
+            self.chorus.set(self.name, 1, idempotency_key="set")
         self.assertEqual(self.chorus.get(self.name).json(), 1)
         self.assertNotIn("_chorus", next(self.chorus.list()).key)
         self.assertIn("_chorus/txn/", next(self.chorus.list("_chorus/")).key)

@@ -51,7 +51,7 @@ class MutantTests(unittest.TestCase):
         self.hunt(file, old, new, "true_outcome", failure, ("test_keys.AsyncioTests", "test_keys.ThreadTests"))
 
     def test_the_model_finds_that_a_transaction_has_another_key_when_it_goes_on_alone(self):
-        self.hunt_in_batches("_shared_calls.py", 'Key": key}', 'Key": random_name()}', "nothing doubles")
+        self.hunt_in_batches("_shared_calls.py", 'Key": key}', 'Key": random_key()}', "nothing doubles")
 
     def test_the_model_finds_that_a_transaction_forgets_that_its_batch_may_have_arrived(self):
         self.hunt_in_batches("_retries.py", "= self._may_have_arrived, ", "= False, ", "a clear failure is not stored")

@@ -36,6 +36,7 @@ public sealed class RememberedProducerTests : IDisposable
         Response refused = _world.Cluster.Ask(MessageWorld.Write(Named("new")));
 
         Assert.True(RefusalReason.IsMemoryFull(refused.Code, refused.Payload.Span), $"{refused}");
+        Assert.StartsWith("Idempotency keys and producer names take", refused.Cure);
         Assert.True(ResultOf(Named("p0")) is { Skipped: 1, HasOffset: true, Offset: 0 });
         Assert.Equal(0u, ResultOf(new TopicStep(Named("p1")) { Sequences = { [0] = 2 } }).Skipped);
         _world.Do(MessageWorld.Publish("t", bytes: 1));

@@ -78,6 +78,8 @@ internal enum Situation : byte
     AllCopiesDamaged,
     TopicGrownWithConsumers,
     RepeatedAcrossGrowth,
+    OtherContentRefused,
+    OtherInputRefused,
     TrimmedByPartitionSize,
     RefusedBeforeSwitch,
     SwitchedByOperator,

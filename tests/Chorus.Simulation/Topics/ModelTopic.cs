@@ -117,6 +117,9 @@ internal sealed class ModelPartition
     /// <summary>The operator has trimmed the messages before this offset.</summary>
     public ulong Released { get; set; }
 
+    /// <summary>The operator has purged those before this one.</summary>
+    public ulong Purged { get; set; }
+
     public ulong End => (ulong)Messages.Count;
 }
 

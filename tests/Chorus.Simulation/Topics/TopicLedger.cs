@@ -36,6 +36,7 @@ internal sealed class TopicLedger
         _versions = new VersionLedger(seen);
         _crashes = new CrashLedger(seen);
         Jobs = new JobLedger(log.Store, seen);
+        Names = new NameLedger(log.Store, seen);
         log.Store.Topics.Sink = Files;
         log.Observer = Applied;
     }
@@ -45,6 +46,9 @@ internal sealed class TopicLedger
 
     /// <summary>The jobs of shared consumers.</summary>
     public JobLedger Jobs { get; }
+
+    /// <summary>The idempotency keys.</summary>
+    public NameLedger Names { get; }
 
     /// <summary>What compaction has removed.</summary>
     public CompactionLedger Compaction { get; }
@@ -176,10 +180,12 @@ internal sealed class TopicLedger
     {
         Files.EndCommand(index);
         _versions.Apply(index, applied);
+        Names.ApplyEdit(applied, timeMicros);
         if (new StoreCommand(applied.Command).ReadTopicSteps()
             is not { Steps: [{ Kind: not Kind.ExpireProducers }, ..] } steps)
             return;
         TopicReply reply = TopicReply.Parser.ParseFrom(applied.Answer);
+        Names.ApplyStep(Find(steps.Steps[0].Topic), steps.Steps[0], reply, timeMicros);
         _seen.NoteIf(reply.Failure == Failure.NoKey, Situation.KeylessMessageRefused);
         _seen.NoteIf(reply.Failure == Failure.Full, Situation.FullTopicRefused);
         _seen.NoteIf(reply.Failure == Failure.OutOfOrder, Situation.OvertakingBatchRefused);
@@ -248,6 +254,8 @@ internal sealed class TopicLedger
                 _seen.NoteIf(result.DroppedJobs > 0, Situation.JobsTrimmedByOperator);
                 ModelPartition trimmed = topic.Partitions[step.Partition];
                 trimmed.Released = Math.Max(trimmed.Released, Math.Min(step.Offset, trimmed.End));
+                if (step.Purges && _log.Store.Topics.EnabledVersion >= CommandVersions.Purges)
+                    trimmed.Purged = Math.Max(trimmed.Purged, Math.Min(step.Offset, trimmed.End));
                 break;
             // The dead letter has stood for the effect of the job, which may now have another.
             case Kind.Reopen:
@@ -383,6 +391,8 @@ internal sealed class TopicLedger
                     "only a publish that succeeds takes offsets",
                     $"{topic.Name} has {kept.First}..{kept.End} at {index}, not {first}..{partition.End}");
             }
+            if (kept.Purged != partition.Purged)
+                throw new Violation("a purge lasts", $"{topic.Name} has {kept.Purged}, not {partition.Purged}");
             if (kept.First > first && topic.Name == ConsumerOperator.Dead)
             {
                 bool areUsed = Enumerable.Sequence(first, kept.First - 1, 1ul).All(Jobs.UsedLetters.Contains);

@@ -27,6 +27,9 @@ internal sealed class TopicOperator(TopicCaller caller, bool hasKafka, Partition
     private readonly string[] _names = hasKafka ? [Feed, Jobs, Archive, Events] : [Feed, Jobs, Archive];
     private readonly double _thinkMicros = caller.Random.Pick([200_000.0, 700_000, 5_000_000]);
 
+    /// <summary>Whether some of its trims are those of DeleteRecords.</summary>
+    public bool Purges { get; init; }
+
     /// <summary>Goes on for as long as the workload runs.</summary>
     public void Think()
     {
@@ -114,6 +117,10 @@ internal sealed class TopicOperator(TopicCaller caller, bool hasKafka, Partition
             step.Partition = (uint)caller.Random.Next(topic.Partitions.Length);
             ModelPartition partition = topic.Partitions[step.Partition];
             step.Offset = (ulong)caller.Random.Between((long)partition.First, (long)partition.End + 10);
+            step.Purges = Purges && caller.Random.Chance(0.7);
+            // Kafka's tools may name an offset that an earlier purge has passed.
+            if (step.Purges && caller.Random.Chance(0.3))
+                step.Offset /= 2;
         }
         return step;
     }

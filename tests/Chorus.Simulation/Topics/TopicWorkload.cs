@@ -57,8 +57,13 @@ internal sealed class TopicWorkload
         _kafka = [.. Enumerable.Range(0, hasKafka ? 3 : 0).Select(i => new KafkaProducer(new(cluster, $"k{i}")))];
         Array.ForEach(_kafka, producer => producer.Think());
         var admin = new TopicOperator(
-            new(cluster, "admin"), hasKafka, ignored: run.Has("ignored field", 0.25) ? Partitioner.Murmur2 : default);
+            new(cluster, "admin"), hasKafka, ignored: run.Has("ignored field", 0.25) ? Partitioner.Murmur2 : default)
+        {
+            Purges = run.Has("names and purges", 0.25),
+        };
         admin.Think();
+        if (admin.Purges)
+            new CarelessPublisher(new(cluster, "careless"), cluster.Context.Random.Pick(topics)).Think();
         // In half of the runs, because they slow a run down.
         bool[] areHosted = run.Has("member programs", 0.5) ? [true, false, cluster.Context.Random.Chance(0.5)] : [];
         _programs = [.. areHosted.Select(

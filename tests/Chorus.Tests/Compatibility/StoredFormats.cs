@@ -18,7 +18,7 @@ internal static class StoredFormats
     public const string ExpectedName = "expected.txt";
 
     /// <summary>The formats that today's code writes.</summary>
-    public const int Newest = 10;
+    public const int Newest = 11;
 
     private static readonly string Root = Path.Combine(
         Repository.Root, "tests", "Chorus.Tests", "Compatibility", "stored");

@@ -148,6 +148,20 @@ public sealed class StoredFormatsTests : IDisposable
     }
 
     [Fact]
+    public void Stored_names_refuse_other_content_and_a_stored_purge_lasts()
+    {
+        string data = StoredFormats.Copy(11, RepeatFormats.Directory, _folder.Path);
+        KvStateMachine store = StateReplay.Run(data, null, withUncommitted: false, default).Store;
+
+        Assert.Equal(StoredFormats.Expected(11, RepeatFormats.Directory), $"{store.Digest:x16}");
+        Assert.True(store.Topics.Find("jobs")!.Partitions is [{ Purged: 1, End: 2 }]);
+        Code code = store.Apply(
+            new LogIndex(10), FormatsWriter.TimeOf(10), RepeatFormats.Transaction("second"),
+            new System.Buffers.ArrayBufferWriter<byte>());
+        Assert.Equal(Code.ConditionFailed, code);
+    }
+
+    [Fact]
     public void A_stored_queue_with_order_by_key_has_the_hashes_that_new_messages_get()
     {
         string data = StoredFormats.Copy(10, OrderFormats.KeysDirectory, _folder.Path);

@@ -196,7 +196,8 @@ public sealed class TopicRouteTests(DoorServers servers) : IDisposable
         JsonNode first = await AskAsync("POST retried/messages?batch", batch, key: "k");
         JsonNode again = await AskAsync("POST retried/messages?batch", batch, key: "k");
         Assert.Equal(first.ToJsonString().Replace("false", "true"), again.ToJsonString());
-        Assert.False((bool)(await AskAsync("POST retried/messages", "20", key: "k"))["duplicate"]!);
+        await AskAsync("POST retried/messages", "20", 422, key: "k");
+        Assert.False((bool)(await AskAsync("POST retried/messages", "20", key: "other"))["duplicate"]!);
         await AskAsync(
             "POST retried/messages?batch", """[{"value":"21","partition":0},{"value":"22","partition":3}]""");
         List<string> values = [];

@@ -39,11 +39,43 @@ public sealed class TransactionRouteTests(DoorServers servers)
     [InlineData("""{"publish": [{"topic": "NAME", "value": "1"}]}""")]
     public async Task Of_many_copies_one_is_applied_and_all_learn_its_version(string body)
     {
-        JsonNode[] responses = await Task.WhenAll(Enumerable.Range(0, 8).Select(_ => PostAsync(body, key: "same")));
+        JsonNode[] responses = await Task.WhenAll(Enumerable.Range(0, 8).Select(_ => PostAsync(body, key: _name)));
 
         Assert.Single(responses, response => !(bool)response["duplicate"]!);
         Assert.Single(responses.DistinctBy(response => (long)response["version"]!));
-        Assert.False((bool)(await PostAsync("""{"set": {"NAME": "other"}}""", key: "same"))["duplicate"]!);
+    }
+
+    [Theory]
+    [InlineData("""{"set": {"NAME": "other"}}""")]
+    [InlineData("""{"set": {"NAME/elsewhere": "1"}}""")]
+    [InlineData("""{"publish": [{"topic": "NAME", "value": "1", "after": "1h"}]}""")]
+    public async Task Other_content_under_one_key_is_refused_but_only_after_a_success(string other)
+    {
+        await PostAsync("""{"if": [{"key": "NAME", "exists": true}], "set": {"NAME": "0"}}""", 412, _name);
+        await PostAsync("""{"set": {"NAME": "1"}}""", key: _name);
+
+        Assert.Equal("other_content", $"{(await PostAsync(other, 422, _name))["code"]}");
+        string each = $$"""[{"idempotency_key": "NAME", "transaction": {{other}}}]""";
+        Assert.Equal(422, (int)(await PostAsync(each, path: "txn?each"))[0]!["status"]!);
+
+        Assert.Equal("1", $"{(await GetAsync("key?prefix=NAME")).AsObject().Single().Value}");
+        Assert.Empty((await GetAsync("topics?prefix=NAME")).AsArray());
+    }
+
+    [Fact]
+    public async Task Of_different_batches_under_one_key_that_are_sent_at_once_one_is_stored()
+    {
+        await _http.PutAsync($"topic/{_name}", new StringContent("""{"partitions": 8}"""));
+
+        HttpResponseMessage[] responses = await Task.WhenAll(Enumerable.Range(0, 8).Select(i => _http.SendAsync(
+            new(HttpMethod.Post, $"topic/{_name}/messages?batch")
+            {
+                Headers = { { "Idempotency-Key", _name } },
+                Content = new StringContent($$"""[{"partition": {{i}}}, {"partition": {{(i + 1) % 8}}}]"""),
+            })));
+
+        Assert.Equal([200, 422, 422, 422, 422, 422, 422, 422], responses.Select(one => (int)one.StatusCode).Order());
+        Assert.Equal(2, (await GetAsync("topic/NAME/messages"))["messages"]!.AsArray().Count);
     }
 
     [Fact]
@@ -71,8 +103,8 @@ public sealed class TransactionRouteTests(DoorServers servers)
         foreach ((int i, string condition) in conditions.Index())
         {
             string body = $$"""{"set": {"NAME": "{{i + 1}}"}, "if": [{"key": "NAME", {{condition}} }]}""";
-            await PostAsync(body, key: "same");
-            await PostAsync(body, key: "same");
+            await PostAsync(body, key: $"{_name}{i}");
+            await PostAsync(body, key: $"{_name}{i}");
             await PostAsync(body, 412);
         }
     }
@@ -144,12 +176,12 @@ public sealed class TransactionRouteTests(DoorServers servers)
     {
         const string First = """{"set": {"NAME": "1"}}""";
         const string Second = """{"set": {"NAME": "2"}}""";
-        await PostAsync(First, key: "same");
+        await PostAsync(First, key: $"{_name}0");
 
         JsonArray results = (await PostAsync(Each(First, Second), path: "txn?each")).AsArray();
 
         Assert.Equal([true, false], results.Select(result => (bool)result!["duplicate"]!));
-        Assert.True((bool)(await PostAsync(Second, key: "same"))["duplicate"]!);
+        Assert.True((bool)(await PostAsync(Second, key: $"{_name}1"))["duplicate"]!);
     }
 
     [Fact]
@@ -178,13 +210,14 @@ public sealed class TransactionRouteTests(DoorServers servers)
     [Fact]
     public void A_marker_is_in_the_slot_of_its_transaction()
     {
+        var key = new IdempotencyKey(null, "k");
         foreach (byte[] name in Enumerable.Range(0, 5_000).Select(i => Encoding.ASCII.GetBytes($"}}k{i}")))
-            Assert.Equal(ShardSlots.Of(name), ShardSlots.Of(TransactionMarker.Of("hash", name).Key.Span));
+            Assert.Equal(ShardSlots.Of(name), ShardSlots.Of(TransactionMarker.Of(key, [], name).Key.Span));
     }
 
     private static string Each(params string[] transactions)
     {
-        static string ItemOf(string one) => $$"""{"idempotency_key": "same", "transaction": {{one}} }""";
+        static string ItemOf(string one, int i) => $$"""{"idempotency_key": "NAME{{i}}", "transaction": {{one}} }""";
         return $"[{string.Join(',', transactions.Select(ItemOf))}]";
     }
 

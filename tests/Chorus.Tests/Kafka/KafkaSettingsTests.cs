@@ -48,9 +48,9 @@ public sealed class KafkaSettingsTests(KafkaServer server) : IDisposable
     }
 
     [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public async Task A_new_topic_has_seven_days_and_no_size(bool isCreatedByFirstUse)
+    [InlineData(true, "-1")]
+    [InlineData(false, "604800000")]
+    public async Task Only_CreateTopics_gives_a_new_topic_seven_days(bool isCreatedByFirstUse, string retentionMs)
     {
         if (isCreatedByFirstUse)
             await _producer.ProduceAsync(_topic, new Message { Value = "first" });
@@ -59,7 +59,7 @@ public sealed class KafkaSettingsTests(KafkaServer server) : IDisposable
 
         var configs = await DescribeAsync();
 
-        Assert.Equal(("604800000", "-1"), (configs["retention.ms"].Value, configs["retention.bytes"].Value));
+        Assert.Equal((retentionMs, "-1"), (configs["retention.ms"].Value, configs["retention.bytes"].Value));
     }
 
     [Fact]

@@ -67,7 +67,7 @@ public sealed class SeparateCallTests
     [
         .. keys.Select(key => new JsonObject
         {
-            ["idempotency_key"] = "same",
+            ["idempotency_key"] = key + value,
             ["transaction"] = new JsonObject { ["set"] = new JsonObject { [key] = value } },
         }),
     ];

@@ -7,6 +7,7 @@ using Chorus.Common.Hosting;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Reading;
+using Chorus.Kafka.Hosts;
 using Chorus.Kafka.Topics;
 using Chorus.Tests.ClientProgram;
 using Chorus.Tests.Kafka;
@@ -132,10 +133,41 @@ public sealed class HistoryTests : IDisposable
         await Assert.ThrowsAsync<TopicGapException>(() => Topic.ConsumeAsync<string>("c", whole).CountAsync().AsTask());
     }
 
-    [Fact]
-    public async Task A_new_consumer_says_once_how_many_trimmed_messages_it_omits_or_gets_them_on_request()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Kafkas_ports_serve_nothing_that_was_purged_but_all_that_was_only_trimmed(bool hasHistory)
     {
-        await StartAsync("-history");
+        await StartAsync(hasHistory ? ["-history"] : []);
+        StartLogger();
+        await PublishAsync(0, "a", "b", "c", "d");
+        await TrimWhenArchivedAsync(3);
+        HostEndpoint archive = FreePorts.Endpoints(1)[0];
+        using LoggerKafka served = LoggerKafka.Start(
+            [new("log0", false, archive, archive)], null, null, _logger!.View, NullLoggerFactory.Instance);
+        using IAdminClient admin = Clients.Admin();
+
+        await admin.DeleteRecordsAsync([new(First, 2)]);
+
+        Waiting.Poll(() => _logger.View.DescribeTopic(Name)!.Partitions[0].Purged == 2, "the Logger has heard of it");
+        foreach (KafkaClients clients in (KafkaClients[])[Clients, new($"{archive}")])
+        {
+            using IConsumer<string?, string?> consumer = clients.Consumer(("auto.offset.reset", "earliest"));
+            consumer.Assign(new TopicPartitionOffset(First, 1));
+            Assert.Equal("cd", ValuesOf(consumer, 2));
+            Assert.InRange(consumer.QueryWatermarkOffsets(First, Waiting.Patience).Low.Value, 2, 3);
+            Assert.InRange(SearchTime(consumer, AnHourAgo.ToUnixTimeMilliseconds()), 2, 3);
+        }
+        Assert.Equal("a", await FirstAsync(TopicPosition.At(0), Waiting.Patience));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_new_consumer_says_once_how_many_trimmed_messages_it_omits_or_gets_them_on_request(
+        bool hasHistory)
+    {
+        await StartAsync(hasHistory ? ["-history"] : []);
         StartLogger();
         await PublishAsync(0, "a", "b", "c");
         await TrimWhenArchivedAsync(2);
@@ -149,6 +181,11 @@ public sealed class HistoryTests : IDisposable
         Assert.Contains("omits 2 older messages", Subscribe("plain").Error);
         Assert.DoesNotContain("omits", Subscribe("plain").Error);
         Assert.Equal("a\nb\nc\n", Subscribe("all", "-from", "start").Out);
+        using var shell = new ProgramRun { Connect = ClusterAccess.Connect };
+        shell.Run("consumer", "reset", Name, "reset", "-to", "start", "-servers", _server.ClientAddress);
+        Assert.Equal(!hasHistory, shell.Error.Contains("omits 2 older messages"));
+        shell.Run("consumer", "set", Name, "queue", "-shared", "-servers", _server.ClientAddress);
+        Assert.Contains("omits 2 older messages", shell.Error);
         var whole = new ConsumeOptions { IncludesHistory = true, StopAtEnd = true };
         Assert.Equal(3, await Topic.ConsumeAsync<string>("library", whole).CountAsync());
         Assert.Equal(0, await Topic.ConsumeAsync<string>("plain", whole).CountAsync());

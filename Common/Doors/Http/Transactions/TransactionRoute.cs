@@ -30,7 +30,7 @@ internal sealed class TransactionRoute(KvClient store, TopicRequests requests, B
             await AnswerEachAsync(context, json).ConfigureAwait(false);
             return;
         }
-        JsonObject response = await RunAsync(context, json, key?.HashWith(body)).ConfigureAwait(false);
+        JsonObject response = await RunAsync(context, json, key, body).ConfigureAwait(false);
         await TopicRoutes.RespondAsync(context, budget, response).ConfigureAwait(false);
     }
 
@@ -72,12 +72,11 @@ internal sealed class TransactionRoute(KvClient store, TopicRequests requests, B
         var fields = new JsonFields(item, "idempotency_key", "transaction");
         var key = IdempotencyKey.Of(context, "idempotency_key", fields.Text("idempotency_key"));
         JsonElement json = fields["transaction"] ?? throw JsonFields.Invalid("each item needs the field transaction");
-        string hash = key.HashWith(JsonMarshal.GetRawUtf8Value(json).ToArray());
-        return await RunAsync(context, json, hash).ConfigureAwait(false);
+        return await RunAsync(context, json, key, JsonMarshal.GetRawUtf8Value(json).ToArray()).ConfigureAwait(false);
     }
 
     // This is done with the context before it first waits, because an item may outlive its request.
-    private async Task<JsonObject> RunAsync(HttpContext context, JsonElement json, string? hash)
+    private async Task<JsonObject> RunAsync(HttpContext context, JsonElement json, IdempotencyKey? key, byte[] body)
     {
         var fields = new JsonFields(json, PostedEffects.Fields);
         TopicStep[] steps = PostedEffects.PublishesOf(context, fields);
@@ -85,20 +84,20 @@ internal sealed class TransactionRoute(KvClient store, TopicRequests requests, B
         KeyEdit[] edits = await PostedConditions.PrependAsync(context, store, fields, writes).ConfigureAwait(false);
         if (edits.Length + steps.Length == 0)
             throw JsonFields.Invalid("the transaction is empty; give it set, delete, publish or cancel");
-        return hash is null
+        return key is null
             ? await ApplyAsync(edits, steps).ConfigureAwait(false)
-            : await ApplyOnceAsync(edits, steps, hash).ConfigureAwait(false);
+            : await ApplyOnceAsync(edits, steps, key, body).ConfigureAwait(false);
     }
 
-    private async Task<JsonObject> ApplyOnceAsync(KeyEdit[] edits, TopicStep[] steps, string hash)
+    private async Task<JsonObject> ApplyOnceAsync(KeyEdit[] edits, TopicStep[] steps, IdempotencyKey key, byte[] body)
     {
         if (edits.Length == KvEditView.StepsMax)
         {
             throw JsonFields.Invalid(
                 $"with an Idempotency-Key, a request can have up to {KvEditView.StepsMax - 1} conditions and writes");
         }
-        KeyEdit marker =
-            TransactionMarker.Of(hash, edits.Length > 0 ? edits[0].Key.Span : Encoding.ASCII.GetBytes(steps[0].Topic));
+        KeyEdit marker = TransactionMarker.Of(
+            key, body, edits.Length > 0 ? edits[0].Key.Span : Encoding.ASCII.GetBytes(steps[0].Topic));
         try
         {
             return await ApplyAsync([marker, .. edits], steps).ConfigureAwait(false);
@@ -129,7 +128,11 @@ internal sealed class TransactionRoute(KvClient store, TopicRequests requests, B
             ? await requests.TransactAsync(edits, steps, default).ConfigureAwait(false)
             : (null, await EditAsync(edits).ConfigureAwait(false));
         if (!result.IsOk)
-            throw new ProblemException(reply is null ? PostedConditions.ProblemOf(result) : TopicProblems.Of(reply));
+        {
+            throw new ProblemException(TopicResponses.ReplyOf(result) is { } refusal
+                ? TopicProblems.Of(refusal)
+                : PostedConditions.ProblemOf(result));
+        }
         IList<TopicResult> results = reply?.Results ?? [];
         JsonNode[] published = [.. steps.Zip(results).Where(one => one.First.Kind.IsPublish()).Select(PlaceOf)];
         return new JsonObject

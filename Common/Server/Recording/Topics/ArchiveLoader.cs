@@ -65,6 +65,7 @@ internal sealed class ArchiveLoader
             Deleted = partition.IsDeleted,
             AcceptedLoss = partition.AcceptedLoss,
             TableFirst = partition.TableFirst,
+            Purged = partition.Purged,
         };
         if (partition.OwedFrom is { } owed)
             entry.OwedFrom = owed;
@@ -97,6 +98,7 @@ internal sealed class ArchiveLoader
             KeptFrom = entry.HasKeptFrom ? entry.KeptFrom : null,
             AcceptedLoss = entry.AcceptedLoss,
             TableFirst = entry.TableFirst,
+            Purged = entry.Purged,
             IsDeleted = entry.Deleted,
         };
         foreach (Entry.Extent listed in entry.Extents)

@@ -50,6 +50,7 @@ internal sealed class ArchiveMessages(TopicArchive archive, Func<ArchiveFreshnes
             First = Math.Min(found.TrimmedUntil, found.Next),
             End = found.Next,
             TableFirst = found.TableFirst,
+            Purged = found.Purged,
             Bytes = (ulong)found.Bytes,
         };
     }

@@ -303,6 +303,7 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
                 First = first(partition),
                 End = partition.Next,
                 TableFirst = partition.TableFirst,
+                Purged = partition.Purged,
                 Bytes = (ulong)partition.Bytes,
             });
         }

@@ -42,6 +42,9 @@ internal sealed class ArchivedPartition(ulong files, int number)
     /// <summary>Where the replicas' readers of a compacted topic begin, as far as a source has said it.</summary>
     public ulong TableFirst { get; set; }
 
+    /// <summary>The highest offset of Kafka's DeleteRecords, as far as a source has said it.</summary>
+    public ulong Purged { get; set; }
+
     /// <summary>The highest end that a source has reported.</summary>
     public ulong SourceEnd { get; set; }
 

@@ -604,10 +604,12 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         partition.OwedFrom ??= partition.Files > SinceId ? 0 : range.First;
         if (partition.Next == 0)
             partition.KeptFrom ??= partition.OwedFrom;
-        if (range.First > partition.TrimmedUntil || range.TableFirst > partition.TableFirst)
+        if (range.First > partition.TrimmedUntil || range.TableFirst > partition.TableFirst
+            || range.Purged > partition.Purged)
             Mark(partition);
         partition.TrimmedUntil = Math.Max(partition.TrimmedUntil, range.First);
         partition.TableFirst = Math.Max(partition.TableFirst, range.TableFirst);
+        partition.Purged = Math.Max(partition.Purged, range.Purged);
         partition.SourceEnd = Math.Max(partition.SourceEnd, range.End);
         NoteChange(partition);
     }

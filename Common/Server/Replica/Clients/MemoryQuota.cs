@@ -71,18 +71,18 @@ internal sealed class MemoryQuota(
         if (_inheritedBytes > 0 || used + growth <= _quota.Bytes)
             responder.Fail(target, Code.Overloaded, "earlier writes may use up the memory quota", Responder.TryLater);
         else
-            Refuse(target, used);
+            Refuse(target, command, used);
         return false;
     }
 
-    private void Refuse(in ReplyTarget target, long used)
+    private void Refuse(in ReplyTarget target, ReadOnlySpan<byte> command, long used)
     {
         counters.QuotaRefusals++;
         responder.Refuse(
             target, Code.Refused, RefusalReason.MemoryFull,
             $"the memory quota is reached: the state takes {used} bytes, and {_quota.Owner} allows {_quota.Bytes}; "
                 + "nothing was written",
-            "Delete keys or timers, or restart the replicas with more memory or a higher -maxmemory");
+            $"{size.HowToShrink(command)}, or restart the replicas with more memory or a higher -maxmemory");
         if (responder.NowMicros < _lineAtMicros)
             return;
         _lineAtMicros = responder.NowMicros + LineMicros;

@@ -30,6 +30,9 @@ internal sealed class Partition(Topic topic, int number) : TopicEntry
         set => field = Math.Max(field, value);
     }
 
+    /// <summary>See <see cref="PartitionInfo.Purged"/>.</summary>
+    public ulong Purged { get; set; }
+
     /// <summary>The offset of the next message.</summary>
     public ulong End { get; set; }
 
@@ -180,6 +183,7 @@ internal sealed class Partition(Topic topic, int number) : TopicEntry
         Bytes = (ulong)Bytes,
         Holes = End - First - MessageCount,
         Horizon = Compaction?.Horizon ?? 0,
+        Purged = Purged,
     };
 
     /// <summary>Whether the topic has consumers, and all have committed the messages before an offset.</summary>
@@ -197,6 +201,7 @@ internal sealed class Partition(Topic topic, int number) : TopicEntry
             End = End,
             Compaction = Compaction,
             FirstOriginal = Compaction is null ? 0 : FirstOriginal,
+            Purged = Purged,
         },
     };
 }

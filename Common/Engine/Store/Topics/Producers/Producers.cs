@@ -17,10 +17,12 @@ internal sealed class Producers(TopicState topics, TopicDigest digest)
     /// <summary>The memory of an entry with a name of usual length, and of its record for snapshots.</summary>
     public const int EntryBytes = 768;
 
-    // The leader waits this much longer before it writes a step to drop entries, so that one step drops many.
-    private const long ExpirySlackMicros = 10_000_000;
+    /// <summary>The leader waits this much longer to write a step that drops entries, so that it drops many.</summary>
+    public const long ExpirySlackMicros = 10_000_000;
 
-    private const long BriefMicros = 600_000_000;
+    /// <summary>For how long a producer that is not lasting is remembered.</summary>
+    public const long BriefMicros = 600_000_000;
+
     private const long LastingMicros = 7 * 86_400_000_000;
 
     private readonly Dictionary<Key, LinkedListNode<Entry>> _byName = [];
@@ -86,6 +88,10 @@ internal sealed class Producers(TopicState topics, TopicDigest digest)
         where former is not null
         select former.Clone();
 
+    /// <summary>Copies of the entries that it has since then.</summary>
+    public IEnumerable<TopicRecord.Types.Producer> SinceBoundary(Topic topic, string name) =>
+        topic.Partitions.Select(partition => Find(partition, name)?.Clone()).OfType<TopicRecord.Types.Producer>();
+
     /// <summary>Remembers the batch that was just appended to a partition.</summary>
     public void Note(Partition partition, TopicStep step, long timeMicros)
     {
@@ -96,11 +102,19 @@ internal sealed class Producers(TopicState topics, TopicDigest digest)
             node = Add(new() { Files = files, Partition = number, Name = step.Producer });
         TopicRecord.Types.Producer state = node.Value.State;
         (state.Lasting, state.TimeMicros) = (step.Lasting, timeMicros);
+        if (topics.Rules.RemembersContents && (step.Content != 0 || state.Contents.Count > 0))
+        {
+            while (state.Contents.Count < state.Sequences.Count)
+                state.Contents.Add(0);
+            state.Contents.Add(step.Content);
+        }
         if (state.Sequences.Count == ProducerBatches.CountMax)
         {
             state.Sequences.RemoveAt(0);
             state.Ends.RemoveAt(0);
         }
+        if (state.Contents.Count > ProducerBatches.CountMax)
+            state.Contents.RemoveAt(0);
         state.Sequences.Add(step.Sequences[^1]);
         state.Ends.Add(partition.End);
         node.Value.ForgetRecord();

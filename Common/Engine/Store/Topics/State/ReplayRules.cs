@@ -114,4 +114,13 @@ internal readonly struct ReplayRules(byte version)
 
     /// <summary>A compacted topic that has messages gets no more partitions.</summary>
     public bool CompactionStopsGrowth { get; init; } = version >= CommandVersions.SafeDefaults;
+
+    /// <summary>A partition keeps a hash beside the numbers of a producer, and so refuses other content.</summary>
+    public bool RemembersContents { get; init; } = version >= CommandVersions.CheckedRepeats;
+
+    /// <summary>The store keeps the content of each idempotency key, and so refuses another.</summary>
+    public bool RemembersRequestNames { get; init; } = version >= CommandVersions.CheckedRepeats;
+
+    /// <summary>A partition keeps the offset of a TRIM that purges.</summary>
+    public bool RemembersPurges { get; init; } = version >= CommandVersions.Purges;
 }

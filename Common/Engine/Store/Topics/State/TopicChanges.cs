@@ -20,6 +20,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
         if (step.Kind == Kind.ExpireProducers)
         {
             state.Producers.Expire(timeMicros);
+            state.RequestNames.Expire(timeMicros);
             return new TopicResult();
         }
         if (step.Kind == Kind.Cancel && state.Find(step.Topic) is null)
@@ -189,6 +190,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
         state.Append(partition, messages, batch, timeMicros, SourceOf(messages, all));
         if (step.Producer.Length > 0)
             state.Producers.Note(partition, step, timeMicros);
+        state.RequestNames.Note(RequestNames.Read(partition.Topic, step), timeMicros);
     }
 
     private void Append(Partition partition, TopicStep step, StepMessages all, TopicResult result)
@@ -214,6 +216,8 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
     {
         foreach (Partition partition in Named(topic, step))
         {
+            if (step.Purges)
+                Purge(partition, step);
             ulong offset = step.HasOffset ? step.Offset : partition.End;
             if (step.ForRetention)
                 Retention.Remove(state, partition, offset, index, timeMicros);
@@ -222,6 +226,14 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             foreach (JobQueue queue in topic.Queues)
                 result.DroppedJobs += queue.DropTrimmed(partition);
         }
+    }
+
+    private void Purge(Partition partition, TopicStep trim)
+    {
+        if (!state.Rules.RemembersPurges)
+            return;
+        partition.Purged = trim.HasOffset ? Math.Clamp(trim.Offset, partition.Purged, partition.End) : partition.End;
+        state.Digest.Change(partition);
     }
 
     private void Expire(Topic topic)

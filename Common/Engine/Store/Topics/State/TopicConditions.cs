@@ -282,9 +282,17 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
 
     private TopicReply? CheckPublish(Partition partition, TopicStep step)
     {
-        ulong last = state.Producers.Find(partition, step)?.Sequences[^1] ?? 0;
+        TopicRecord.Types.Producer? known = state.Producers.Find(partition, step);
+        if (known?.Contradicts(step) == true)
+        {
+            return Fail(Failure.OtherContent, "this producer has already published messages with these numbers, and "
+                + "they may be other ones; use a new name for new messages, and each name in one process at a time");
+        }
+        ulong last = known?.Sequences[^1] ?? 0;
         if (step.Sequences.Count > 0 && step.Sequences[^1] <= last)
             return null;
+        if (state.RequestNames.Contradicts(RequestNames.Read(partition.Topic, step)))
+            return RequestNames.Refusal;
         return CheckOrder(step, last, partition.End) ?? CheckKeys(partition.Topic, step)
             ?? (Retention.IsFull(partition.Topic) ? Full(partition.Topic) : null);
     }

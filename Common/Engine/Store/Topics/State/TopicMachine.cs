@@ -58,10 +58,13 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     }
 
     /// <summary>
-    /// Timers, producers, Kafka's open transactions, errors of jobs and look-aheads. All else has fixed limits.
+    /// Timers, names, Kafka's open transactions, errors of jobs and look-aheads. All else has fixed limits.
     /// </summary>
-    public long UsedBytes => _state.Timers.UsedBytes + _state.Producers.UsedBytes + _state.Transactions.StagedBytes
+    public long UsedBytes => _state.Timers.UsedBytes + NameBytes + _state.Transactions.StagedBytes
         + ((long)ErrorCopies * _state.JobErrorBytes) + _state.LookAheadBytes;
+
+    /// <summary>The part of that which producers and idempotency keys take.</summary>
+    public long NameBytes => _state.Producers.UsedBytes + _state.RequestNames.UsedBytes;
 
     /// <inheritdoc/>
     public IEnumerable<SlotPin> Pins
@@ -129,7 +132,9 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         {
             if (command.Version is >= CommandVersions.Retention and byte version)
                 _state.Adopt(version);
-            if (Conditions.Check(steps!, index, command.IsTransaction) is { } failure)
+            if (!steps!.Steps[0].RequestName.IsEmpty)
+                _state.RequestNames.Expire(timeMicros);
+            if (Conditions.Check(steps, index, command.IsTransaction) is { } failure)
             {
                 failure.WriteTo(response);
                 return Code.ConditionFailed;
@@ -140,7 +145,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
             var changes = new TopicChanges(_state, index, timeMicros, _appliedBatches);
             var reply = new TopicReply();
             var encoded = new WireReader(command.TopicBody);
-            for (int i = 0; i < steps!.Steps.Count; i++)
+            for (int i = 0; i < steps.Steps.Count; i++)
             {
                 TopicStep step = steps.Steps[i];
                 // The bytes are the same either way. Only the streams to Loggers need their place.
@@ -151,6 +156,29 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
             }
             if (code == Code.Ok)
                 reply.WriteTo(response);
+            return code;
+        }
+    }
+
+    /// <summary>Applies an EDIT that begins with a marker, whose value may name an idempotency key.</summary>
+    public Code ApplyMarked(LogIndex index, long timeMicros, in StoreCommand edit, IBufferWriter<byte> response)
+    {
+        IStorePart part = edit.IsTransaction ? this : keys;
+        if (RequestNames.Read(RequestNames.OfTransactions, edit.View.Value, edit.Key) is not { } request)
+            return part.Apply(index, timeMicros, edit, response);
+        _lastApplied = index;
+        lock (_state.Lock)
+        {
+            _state.RequestNames.Expire(timeMicros);
+            if (_state.RequestNames.Contradicts(request))
+            {
+                RequestNames.Refusal.WriteTo(response);
+                return Code.ConditionFailed;
+            }
+            // A transaction that fails leaves its name free, so that its caller may try again with new conditions.
+            Code code = part.Apply(index, timeMicros, edit, response);
+            if (code == Code.Ok)
+                _state.RequestNames.Note(request, timeMicros);
             return code;
         }
     }
@@ -191,7 +219,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     public void AddDue(long timeMicros, List<byte[]> commands)
     {
         Transactions.AddDue(commands);
-        if (_state.LastId == 0 || slots.IsUnbound)
+        if ((_state.LastId == 0 && NameBytes == 0) || slots.IsUnbound)
             return;
         lock (_state.Lock)
         {
@@ -277,7 +305,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     // Publishes drop old producers too, but at the memory quota none may come.
     private void AddProducerExpiry(long timeMicros, List<byte[]> commands)
     {
-        if (!_state.Producers.NeedsExpiry(timeMicros))
+        if (!_state.Producers.NeedsExpiry(timeMicros) && !_state.RequestNames.NeedsExpiry(timeMicros))
             return;
         // The name only routes the step, and the producers' topics may all have been deleted.
         foreach (string name in Enumerable.Range(0, RoutingNamesMax).Select(number => $"producers-{number}"))
@@ -357,6 +385,8 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         info.HasFormerPublishes = _state.Producers.HasAnyBeforeBoundary(topic);
         if (info.HasFormerPublishes && query is { Producer.Length: > 0, Prefix: false })
             info.FormerPublishes.Add(_state.Producers.BeforeBoundaries(topic, query.Producer));
+        if (query is { CurrentPublishes: true, Prefix: false })
+            info.CurrentPublishes.Add(_state.Producers.SinceBoundary(topic, query.Producer));
         info.Timers = (ulong)_state.Timers.CountOf(topic);
         if (query is { Timers: { } timers, Prefix: false })
         {

@@ -19,6 +19,7 @@ internal sealed class TopicState
     public TopicState(KvStateMachineOptions? options = null)
     {
         Producers = new Producers(this, Digest);
+        RequestNames = new RequestNames(this, Digest);
         KafkaProducers = new KafkaProducers(Digest);
         Timers = new TimerTable(this, options ?? new KvStateMachineOptions());
         Transactions = new TransactionTable(this);
@@ -68,6 +69,9 @@ internal sealed class TopicState
 
     /// <summary>The same for Kafka's.</summary>
     public KafkaProducers KafkaProducers { get; }
+
+    /// <summary>The idempotency keys of publishes and transactions.</summary>
+    public RequestNames RequestNames { get; }
 
     /// <summary>Kafka's transactions.</summary>
     public TransactionTable Transactions { get; }
@@ -468,6 +472,7 @@ internal sealed class TopicState
             .. Topics.SelectMany(topic => topic.Partitions).SelectMany(partition => partition.Blocks),
             .. Topics.SelectMany(topic => topic.Consumers.Values), .. Producers.All, .. Timers.Entries,
         ];
+        entries = entries.Concat(RequestNames.All);
         entries = entries.Concat(KafkaProducers.All).Concat(Transactions.All);
         entries = entries.Concat(
             Topics.SelectMany(topic => topic.Consumers.Values).SelectMany(one => one.Queue?.Entries ?? []));
@@ -480,6 +485,7 @@ internal sealed class TopicState
         _byName.Clear();
         _byFiles.Clear();
         Producers.Clear();
+        RequestNames.Clear();
         KafkaProducers.Clear();
         Transactions.Clear();
         Digest.Clear();
@@ -513,6 +519,7 @@ internal sealed class TopicState
             case { Partition: { } info } when PartitionOf(new(info.Files, (int)info.Number, 0)) is { } partition:
                 (partition.First, partition.End) = (info.First, info.End);
                 (partition.Compaction, partition.FirstOriginal) = (info.Compaction, info.FirstOriginal);
+                partition.Purged = info.Purged;
                 Digest.Change(partition);
                 return true;
             case { Block: { } info } when PartitionOf(new(info.Files, (int)info.Partition, 0)) is { } partition:
@@ -532,7 +539,9 @@ internal sealed class TopicState
                 return topic.Consumers.GetValueOrDefault(waiting.Consumer)?.Queue?.Waiting.TryLoad(waiting) ?? false;
             case { Producer: { Sequences.Count: > 0 } producer }:
                 Producers.Load(producer);
-                return true;
+                return producer.Contents.Count == 0 || producer.Contents.Count == producer.Sequences.Count;
+            case { RequestName: { } name }:
+                return RequestNames.TryLoad(name);
             case { TransactionalId: { } id }:
                 return Transactions.TryLoad(id);
             case { BodyCase: Body.Staged } record:

@@ -194,6 +194,14 @@ internal static class TopicMutants
         SparseSegmentsStay = false,
         // A batch is served without a look at its checksum.
         DamagedBatchesServed = false,
+        // A producer's lines are skipped by their numbers, whatever their hash is.
+        OtherInputDropped = false,
+        // An idempotency key takes any content.
+        NamesTakeOtherContent = false,
+        // A transaction that has failed uses up its idempotency key.
+        FailuresKeepNames = false,
+        // A purge at a lower offset replaces an earlier one.
+        PurgesGoBack = false,
         // A group lets a slot move that has a topic.
         SlotsWithTopicsMove = false;
 }
