@@ -18,6 +18,7 @@ KEYS = {
     "version": "read a key's version",
     "list": "list the keys with a prefix",
     "set": "set a key, also with an expiry",
+    "set_with": "give its options by their names",
     "replace": "set it if it has a version",
     "delete": "delete a key",
     "increment": "increment a number",
@@ -44,16 +45,20 @@ TOPICS = {
     "publish": "publish",
     "publish.idempotency_key": "publish with an idempotency key",
     "publish.producer": "publish as a named producer",
+    "publish_input": "have other input under that name refused",
     "read": "read messages, also between two times",
     "subscribe": "follow a key's messages from a cursor",
     "trim": "trim a topic",
+    "purge": "purge records, also from what it reads at a Logger",
     "consume": "consume in order, and commit",
+    "consume.with_history": "begin a new consumer at a Logger's oldest message",
     "reset": "reset a consumer",
     "work": "work on the jobs of a queue",
 }
 TIMERS = {
     "schedule": "set a timer",
     "schedule.text_moments": "give its time as any text",
+    "schedule.idempotency_key": "give it an idempotency key",
     "cancel_timer": "cancel a timer",
     "timers": "list timers",
 }
@@ -88,12 +93,12 @@ LACKS = [
     ),
     Lack(
         (MEMCACHED,),
-        (*CHANGES, *TRANSACTIONS, *TOPICS, *TIMERS, *GENERAL, "get.stale", "list", "lock"),
+        (*CHANGES, *TRANSACTIONS, *TOPICS, *TIMERS, *GENERAL, "get.stale", "list", "lock", "set_with"),
         "memcached's protocol has only the present values of keys that the caller names.",
     ),
     Lack(
         SMALL_CLIENTS,
-        ("get.stale", "get_many", "trim", "reset", "timers", "consume"),
+        ("get.stale", "get_many", "trim", "reset", "timers", "consume", "consume.with_history"),
         "The small clients leave this to [HTTP](http.md).",
     ),
     Lack(
@@ -118,19 +123,39 @@ LACKS = [
     ),
     Lack(
         (SHELL, DOTNET),
-        ("publish.idempotency_key", "transaction.idempotency_key"),
+        ("publish.idempotency_key", "transaction.idempotency_key", "schedule.idempotency_key"),
         "A [session](wire-protocol.md#sessions) covers the client's retries. To repeat a call yourself, name a "
         "producer or add a condition.",
     ),
     Lack(
         (HTTP, *SMALL_CLIENTS),
-        ("publish.producer",),
+        ("publish.producer", "publish_input"),
         "Use an idempotency key.",
     ),
     Lack(
         (KAFKA,),
-        ("publish.idempotency_key", "publish.producer"),
+        ("publish.idempotency_key", "publish.producer", "publish_input"),
         "An [idempotent producer](kafka.md#produce-and-consume) covers only its own retries.",
+    ),
+    Lack(
+        (DOTNET,),
+        ("publish_input",),
+        "Its [`Sequence`](dotnet.md#repeating-a-publish) alone decides what is a repeat.",
+    ),
+    Lack(
+        (DOTNET,),
+        ("set_with",),
+        "Its options are properties, which the compiler checks.",
+    ),
+    Lack(
+        (SHELL, DOTNET, HTTP, *SMALL_CLIENTS),
+        ("purge",),
+        "A trim leaves a Logger's copy readable, until you [erase](erasing.md) it.",
+    ),
+    Lack(
+        (HTTP, KAFKA),
+        ("consume.with_history",),
+        "The replicas decide that for all consumers, with [`-history`](topics.md#long-history).",
     ),
     Lack(
         (SHELL, DOTNET),

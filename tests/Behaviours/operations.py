@@ -93,6 +93,10 @@ class Client:
     def set(self, key: str, value: str, *, ttl_seconds: int | None = None) -> None:
         self._call("set", key=key, value=value, ttl_seconds=ttl_seconds)
 
+    def set_with(self, key: str, value: str, *, options: Mapping[str, str]) -> None:
+        """Passes the options on by their names, whether or not the interface has them."""
+        self._call("set_with", key=key, value=value, options=options)
+
     def replace(self, key: str, value: str, *, version: int) -> None:
         """Refused with `condition_failed` unless the key has this version."""
         self._call("replace", key=key, value=value, version=version)
@@ -147,6 +151,10 @@ class Client:
         """Publishes the values in order. An idempotency key is for one value, and a producer numbers them from 1."""
         self._call("publish", topic=topic, values=values, key=key, idempotency_key=idempotency_key, producer=producer)
 
+    def publish_input(self, topic: str, *values: str, producer: str) -> None:
+        """Publishes the values under a name that stands for them, and not merely for their numbers."""
+        self._call("publish_input", topic=topic, values=values, producer=producer)
+
     def read(self, topic: str, *, from_: str | None = None, to: str | None = None) -> builtins.list[Message]:
         """The messages that the topic has now, by default from its start."""
         return [Message(**one) for one in self._call("read", topic=topic, from_=from_, to=to)]
@@ -162,9 +170,13 @@ class Client:
     def trim(self, topic: str, *, before: str) -> None:
         self._call("trim", topic=topic, before=before)
 
-    def consume(self, topic: str, consumer: str, *, count: int) -> builtins.list[str]:
+    def purge(self, topic: str, *, before: str) -> None:
+        """A trim after which the interface serves the messages from no Logger."""
+        self._call("purge", topic=topic, before=before)
+
+    def consume(self, topic: str, consumer: str, *, count: int, with_history: bool | None = None) -> builtins.list[str]:
         """Waits for so many messages as an ordered consumer or a Kafka group, commits them, and leaves."""
-        return self._call("consume", topic=topic, consumer=consumer, count=count)
+        return self._call("consume", topic=topic, consumer=consumer, count=count, with_history=with_history)
 
     def reset(self, topic: str, consumer: str, *, to: str) -> None:
         self._call("reset", topic=topic, consumer=consumer, to=to)
@@ -178,8 +190,8 @@ class Client:
         """
         self._call("work", topic=topic, consumer=consumer, count=count, results=results, order=order)
 
-    def schedule(self, topic: str, value: str, *, name: str, at: str) -> None:
-        self._call("schedule", topic=topic, value=value, name=name, at=at)
+    def schedule(self, topic: str, value: str, *, name: str, at: str, idempotency_key: str | None = None) -> None:
+        self._call("schedule", topic=topic, value=value, name=name, at=at, idempotency_key=idempotency_key)
 
     def cancel_timer(self, topic: str, name: str) -> None:
         self._call("cancel_timer", topic=topic, name=name)

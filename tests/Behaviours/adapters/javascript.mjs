@@ -36,6 +36,14 @@ const operations = {
   version: async (chorus, { key }) => (await chorus.get(key)).version,
   list: (chorus, { prefix }) => Array.fromAsync(chorus.list(prefix), ({ key, value }) => [key, value]),
   set: (chorus, { key, value, ttl_seconds }) => chorus.set(key, value, { ttl: ttl_seconds && `${ttl_seconds}s` }),
+  async set_with(chorus, { key, value, options }) {
+    try {
+      await chorus.set(key, value, options);
+    } catch (error) {
+      // In any other call, a TypeError is a fault of the adapter.
+      throw error instanceof TypeError ? new RangeError(error.message, { cause: error }) : error;
+    }
+  },
   replace: (chorus, { key, value, version }) =>
     operations.transaction(chorus, { versions: { [key]: version }, sets: { [key]: value } }),
   delete: (chorus, { key }) => chorus.delete(key),
@@ -82,7 +90,8 @@ const operations = {
     await chorus.work(topic, consumer, handle, options);
   },
 
-  schedule: (chorus, { topic, value, name, at }) => chorus.schedule(topic, value, { name, at }),
+  schedule: (chorus, { topic, value, name, at, idempotency_key }) =>
+    chorus.schedule(topic, value, { name, at, idempotencyKey: idempotency_key }),
   cancel_timer: (chorus, { topic, name }) => chorus.cancelTimer(topic, name),
 };
 

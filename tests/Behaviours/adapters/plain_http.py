@@ -64,6 +64,9 @@ class Adapter:
     def set(self, key, value, ttl_seconds=None):
         self._json("PUT", key_path(key), {"ttl": ttl_seconds}, value)
 
+    def set_with(self, key, value, options):
+        self._json("PUT", key_path(key), options, value)
+
     def replace(self, key, value, version):
         self._json("PUT", key_path(key), body=value, headers={"If-Match": f'"{version}"'})
 
@@ -157,8 +160,12 @@ class Adapter:
                     self._json("POST", f"{path}/ack", body=receipts | effects)
                 count -= 1
 
-    def schedule(self, topic, value, name, at):
-        self._json("POST", topic_path(topic, "messages"), {"timer": name, "at": at}, value)
+    def schedule(self, topic, value, name, at, idempotency_key=None):
+        if idempotency_key is None:
+            self._json("POST", topic_path(topic, "messages"), {"timer": name, "at": at}, value)
+            return
+        body = {"publish": [{"topic": topic, "value": value, "timer": name, "at": at}]}
+        self._json("POST", "/txn", body=body, headers={"Idempotency-Key": idempotency_key})
 
     def cancel_timer(self, topic, name):
         self._json("DELETE", topic_path(topic, "timer", name))

@@ -8,7 +8,7 @@ from contextlib import aclosing
 from typing import Any
 
 from chorus_client import AsyncChorus
-from python_shared import Handler, add_steps, change_of, message_of, options_of, refusals, time_of
+from python_shared import Handler, add_steps, change_of, message_of, named_options, options_of, refusals, time_of
 
 loop = asyncio.new_event_loop()
 threading.Thread(target=loop.run_forever, daemon=True).start()
@@ -48,6 +48,11 @@ class Adapter:
     @in_loop
     async def set(self, key, value, ttl_seconds=None):
         await self._chorus.set(key, value, ttl=ttl_seconds)
+
+    @in_loop
+    async def set_with(self, key, value, options):
+        with named_options():
+            await self._chorus.set(key, value, **options)
 
     def replace(self, key, value, version):
         self.transaction(versions={key: version}, sets={key: value})
@@ -103,8 +108,8 @@ class Adapter:
         await self._chorus.work(topic, consumer, handle, stop=stop, concurrency=4, **orders)
 
     @in_loop
-    async def schedule(self, topic, value, name, at):
-        await self._chorus.schedule(topic, value, name=name, at=time_of(at))
+    async def schedule(self, topic, value, name, at, idempotency_key=None):
+        await self._chorus.schedule(topic, value, name=name, at=time_of(at), idempotency_key=idempotency_key)
 
     @in_loop
     async def cancel_timer(self, topic, name):

@@ -6,7 +6,7 @@ from itertools import islice
 from typing import Any
 
 from chorus_client import Chorus
-from python_shared import Handler, add_steps, change_of, message_of, options_of, refusals, time_of
+from python_shared import Handler, add_steps, change_of, message_of, named_options, options_of, refusals, time_of
 
 
 class Adapter:
@@ -29,6 +29,11 @@ class Adapter:
     @refusals()
     def set(self, key, value, ttl_seconds=None):
         self._chorus.set(key, value, ttl=ttl_seconds)
+
+    @refusals()
+    def set_with(self, key, value, options):
+        with named_options():
+            self._chorus.set(key, value, **options)
 
     def replace(self, key, value, version):
         self.transaction(versions={key: version}, sets={key: value})
@@ -76,8 +81,8 @@ class Adapter:
         self._chorus.work(topic, consumer, Handler(count, results, stop).handle, stop=stop, concurrency=4, **orders)
 
     @refusals()
-    def schedule(self, topic, value, name, at):
-        self._chorus.schedule(topic, value, name=name, at=time_of(at))
+    def schedule(self, topic, value, name, at, idempotency_key=None):
+        self._chorus.schedule(topic, value, name=name, at=time_of(at), idempotency_key=idempotency_key)
 
     @refusals()
     def cancel_timer(self, topic, name):

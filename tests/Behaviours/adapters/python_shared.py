@@ -19,6 +19,15 @@ def refusals() -> Iterator[None]:
         raise Refusal("invalid_argument", str(error)) from error
 
 
+@contextmanager
+def named_options() -> Iterator[None]:
+    """Python refuses an unknown option with a TypeError, which in any other call is a fault of the adapter."""
+    try:
+        yield
+    except TypeError as error:
+        raise Refusal("invalid_argument", str(error)) from error
+
+
 def options_of(access: dict[str, Any]) -> dict[str, Any]:
     return {"servers": [f"http://{address}" for address in access["http"]], "token": access["token"], "timeout": 100}
 

@@ -56,6 +56,9 @@ class Adapter:
     def set(self, key, value, ttl_seconds=None):
         self._run("set", key, value, *flags(ttl=ttl_seconds))
 
+    def set_with(self, key, value, options):
+        self._run("set", key, value, *flags(**options))
+
     def replace(self, key, value, version):
         self.transaction(versions={key: version}, sets={key: value})
 
@@ -91,6 +94,9 @@ class Adapter:
     def publish(self, topic, values, key=None, producer=None):
         self._run("publish", topic, *flags(key=key, producer=producer), text="".join(f"{one}\n" for one in values))
 
+    def publish_input(self, topic, values, producer):
+        self.publish(topic, values, producer=producer)
+
     def read(self, topic, from_=None, to=None):
         lines = self._run("subscribe", topic, "-stop-at-end", *flags(from_=from_, to=to))
         return [{name: line.get(name) for name in ("partition", "offset", "key", "value", "time")} for line in lines]
@@ -98,8 +104,9 @@ class Adapter:
     def trim(self, topic, before):
         self._run("topic", "trim", topic, *flags(before=before))
 
-    def consume(self, topic, consumer, count):
-        return [line["value"] for line in self._run("subscribe", topic, *flags(consumer=consumer, count=count))]
+    def consume(self, topic, consumer, count, with_history=False):
+        options = flags(consumer=consumer, count=count, from_="start" if with_history else None)
+        return [line["value"] for line in self._run("subscribe", topic, *options)]
 
     def reset(self, topic, consumer, to):
         self._run("consumer", "reset", topic, consumer, *flags(to=to))

@@ -126,10 +126,11 @@ internal sealed class DotnetAdapter
 
     public async Task TrimAsync(string topic, string before) => await _store.Topic(topic).TrimAsync(PositionOf(before));
 
-    public async Task<List<string>> ConsumeAsync(string topic, string consumer, int count)
+    public async Task<List<string>> ConsumeAsync(string topic, string consumer, int count, bool? withHistory)
     {
         List<string> values = [];
-        await foreach (ConsumedMessage<string> message in _store.Topic(topic).ConsumeAsync<string>(consumer))
+        var options = new ConsumeOptions { IncludesHistory = withHistory == true };
+        await foreach (ConsumedMessage<string> message in _store.Topic(topic).ConsumeAsync<string>(consumer, options))
         {
             if (await message.CommitAsync() == CommitOutcome.Committed)
                 values.Add(message.Value);

@@ -95,6 +95,8 @@ internal sealed class KafkaAdapter
 
     public async Task TrimAsync(string topic, string before) => await _admin.DeleteRecordsAsync(Find(topic, before));
 
+    public Task PurgeAsync(string topic, string before) => TrimAsync(topic, before);
+
     public List<string?> Consume(string topic, string consumer, int count)
     {
         using IConsumer<string?, string?> member = NewConsumer(consumer, AutoOffsetReset.Earliest);
