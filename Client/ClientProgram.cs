@@ -75,6 +75,7 @@ internal static class ClientProgram
         AddOne("wait", () => WaitCommand.Create(context));
         AddOne("doctor", () => DoctorCommand.Create(context));
         AddOne("command-version", () => CommandVersionCommand.Create(context));
+        AddOne("accept-clocks", () => AcceptClocksCommand.Create(context));
         AddOne("members", () => MemberCommands.Create(context));
         AddOne("shards", () => ShardCommands.Create(context));
         AddOne("access", () => KeyringCommands.Create(context));
@@ -103,7 +104,7 @@ internal static class ClientProgram
             new("topics", "publish", "subscribe", "work", "topic", "consumer", "timer", "transactions"),
             new("monitoring", "status", "top", "wait", "doctor"),
             new("administration", "cluster", "members", "transfer-leader", "shards", "access", "keys", "backup",
-                "restore", "salvage", "force-recovery", "command-version"),
+                "restore", "salvage", "force-recovery", "command-version", "accept-clocks"),
             new("loads and tests", "load", "verify", "bench", "history", "check-history", "chaos"),
             new("setup", "init", "completion"));
         // The commands of raft-demo's client.

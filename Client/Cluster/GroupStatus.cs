@@ -26,6 +26,10 @@ internal sealed class GroupStatus(JsonObject? json, ChorusException? failure)
 
     public ulong? CommitIndex => (ulong?)NodeOf(Leader)?["commit_index"];
 
+    /// <summary>How far the time of the log is behind the clocks of all nodes that respond.</summary>
+    public TimeSpan LogLag =>
+        TimeSpan.FromMilliseconds(Items(json, "nodes").Min(node => (long?)node["clock_ahead_ms"]) ?? 0);
+
     /// <summary>The voters as the leader knows them.</summary>
     public IEnumerable<string> Voters => Items(NodeOf(Leader), "members")
         .Where(member => (string?)member["kind"] == "voter").Select(member => (string)member["id"]!);

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using System.Text.Json;
+using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Import;
@@ -62,9 +63,20 @@ internal sealed class DumpEntry(long line, bool isInArray)
             : throw Wrong($"'{name}' must be a number of seconds", $"Write \"{name}\":60");
     }
 
-    public DateTimeOffset? Time(string name) => Find(name) is not { } field ? null
-        : TimeText.Time(field.ValueKind == JsonValueKind.String ? StringOf(name)! : "")
-            ?? throw Wrong($"'{name}' must be a time with year, month and day", "Write it as \"2030-01-31T12:00:00Z\"");
+    public DateTimeOffset? Time(string name)
+    {
+        if (Find(name) is not { } field)
+            return null;
+        try
+        {
+            string text = field.ValueKind == JsonValueKind.String ? StringOf(name)! : field.GetRawText();
+            return MomentText.Typed.Date($"'{name}'", text);
+        }
+        catch (PastException error)
+        {
+            throw Wrong(error.Why, error.Cure);
+        }
+    }
 
     public DumpException Wrong(string cause, string cure) => new(line, cause, cure);
 

@@ -116,7 +116,6 @@ internal sealed class ConsumerCommands(CommandContext context)
                     TopicClient topic = topics.Topic(parsed.GetRequiredValue(_topic));
                     string name = NameOf(parsed);
                     ConsumerDescription? old = await topics.FindConsumerAsync(topic.Name, name).ConfigureAwait(false);
-                    await LagCheck.WarnAsync(topics, topic.Name, parsed.GetValue(to)).ConfigureAwait(false);
                     if (old is null && parsed.GetValue(to) == TopicPosition.Beginning)
                         await NoteOmittedAsync(topics, topic, name).ConfigureAwait(false);
                     await topic.ResetConsumerAsync(name, parsed.GetValue(to)!, parsed.GetValue(partition), topics.Stop)

@@ -49,7 +49,7 @@ internal sealed class LineFormat(TopicMessage common, bool isHex, bool isJson, s
         {
             JsonElement json = JsonFields.TryParse(line)
                 ?? throw JsonFields.Invalid("the line by itself is not JSON in UTF-8");
-            PostedMessage read = PostedMessage.Read(json, isHex);
+            PostedMessage read = PostedMessage.Read(json, isHex, times: MomentText.Typed);
             read.Message.Headers.Add(common.Headers);
             if (common.HasKey && !read.Message.HasKey)
             {

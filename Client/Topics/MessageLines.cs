@@ -27,7 +27,7 @@ internal sealed class MessageLines(bool namesTopics, bool isHex)
         {
             TopicMessage message = TopicMessage.Parser.ParseFrom(stored.Bytes.Span);
             if (stored.TimeMicros != _time.Micros)
-                _time = (stored.TimeMicros, Moment.TextOf(stored.TimeMicros));
+                _time = (stored.TimeMicros, TimeText.Of(stored.TimeMicros));
             Utf8JsonWriter json = lines.BeginObject();
             if (namesTopics)
                 json.WriteString("topic"u8, topic);

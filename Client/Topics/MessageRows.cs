@@ -22,7 +22,7 @@ internal static class MessageRows
             csv.Add(topic);
             csv.Add((ulong)message.Partition);
             csv.Add((ulong)message.Offset);
-            csv.Add(Moment.TextOf(message.TimeMicros));
+            csv.Add(TimeText.Of(message.TimeMicros));
             AddField(csv, message.Field(TopicMessage.KeyFieldNumber));
             AddField(csv, message.Field(TopicMessage.ValueFieldNumber));
             csv.EndRow();

@@ -132,7 +132,7 @@ internal sealed class PublishCommand(CommandContext context)
             throw ChorusException.Usage("the topic is missing", "Write Client publish TOPIC VALUE");
         TopicMessage message = TopicWords.Message(topics.Text, parsed.GetValue(_key), parsed.GetValue(_headers) ?? []);
         (int? partition, string? producer) = (parsed.GetValue(_partition), parsed.GetValue(_producer));
-        var timer = new TimerFields(name => parsed.GetValue(_timerFlags[name]), "-");
+        var timer = new TimerFields(name => parsed.GetValue(_timerFlags[name]), MomentText.Typed, "-");
         CheckUnitAsValue(parsed, topics);
         if (text is null && file is null && !isTombstone)
         {

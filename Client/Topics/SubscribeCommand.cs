@@ -24,9 +24,7 @@ internal sealed class SubscribeCommand(CommandContext context)
 
     private readonly FlagOption<Moment?> _to = Flag.Value<Moment?>(
         "to", "TIME", "stop before the first message of this time; implies -stop-at-end",
-        text => Moment.Parse(text, DateTimeOffset.UtcNow) is { Time: not null } time ? time
-            : throw ChorusException.Usage($"-to: '{text}' is not a time", $"Write {TimeText.Forms}"),
-        null, null).WithoutVariable();
+        text => MomentFlag.Read(times => times.Time("-to", text)), null, null).WithoutVariable();
 
     private readonly FlagOption<int?> _last = Flag.Value<int?>(
         "last", "N", "begin with the newest N messages that the replicas have of each topic; with -match, with the "
@@ -111,8 +109,7 @@ internal sealed class SubscribeCommand(CommandContext context)
         bool hasOtherStart = parsed.GetValue(_last) is not null || parsed.GetValue(_consumer) is not null;
         if (to is not null && (hasOtherStart || parsed.GetValue(_from) == TopicPosition.End))
             throw ChorusException.Usage("-to cannot be used with -last, -consumer or -from end");
-        if (to?.TimeMicros < parsed.GetValue(_from)?.NotBeforeMicros)
-            throw ChorusException.Usage("-from is after -to", "Swap them");
+        Moment.CheckOrder(parsed.GetValue(_from)?.Since, to);
         KeyFilter? filter = FilterOf(parsed);
         TopicClient[] all = [.. parsed.GetRequiredValue(_topics).Distinct().Select(topics.Topic)];
         using var end = CancellationTokenSource.CreateLinkedTokenSource(topics.Stop);

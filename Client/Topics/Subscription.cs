@@ -42,7 +42,6 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic, Me
         }
         try
         {
-            await LagCheck.WarnAsync(topics, topic.Name, From).ConfigureAwait(false);
             await (Consumer is null ? ReadAsync() : ConsumeAsync(Consumer)).ConfigureAwait(false);
         }
         catch (TopicGapException gap)

@@ -190,7 +190,6 @@ internal sealed class TopicCommands(CommandContext context)
                     string name = parsed.GetRequiredValue(_topic);
                     var trim = new TopicStep { Kind = TopicStep.Types.Kind.Trim };
                     TopicClient topic = topics.Topic(name);
-                    await LagCheck.WarnAsync(topics, topic.Name, parsed.GetValue(before)).ConfigureAwait(false);
                     TopicResult[] results = await topic
                         .MoveAsync(trim, parsed.GetValue(before)!, parsed.GetValue(partition), topics.Stop)
                         .ConfigureAwait(false);

@@ -59,7 +59,6 @@ internal sealed record TopicOperations(
             Warn(CreatedNote(step.Topic));
         if (step.Kind.IsTimer())
         {
-            await LagCheck.WarnAsync(this, step).ConfigureAwait(false);
             Answer.Tell(TimerCommands.TextOf(step, result), () => TimerJson.Of(step, result));
             if (!Answer.IsJson)
                 Array.ForEach(TimerCommands.NoteOnRuns(step, result), Warn);

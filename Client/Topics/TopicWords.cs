@@ -24,15 +24,13 @@ internal static class TopicWords
 
     public static int Partition(string text) => Flag.ParseNumber("-partition", text, 0, TopicLimits.PartitionsMax - 1);
 
-    /// <summary>Reads an offset, a time, a duration before now, <c>start</c> or <c>end</c>.</summary>
+    /// <summary>Reads an offset, a moment, <c>start</c> or <c>end</c>.</summary>
     public static TopicPosition Position(string flag, string text) => UserText.Trim(text) switch
     {
         "start" => TopicPosition.Beginning,
         "end" => TopicPosition.End,
         var word when Number(word) is { } offset => TopicPosition.At(offset),
-        var word when TimeText.TimeOrAgo(word, DateTimeOffset.UtcNow) is { } time => TopicPosition.At(time),
-        _ => throw ChorusException.Usage(
-            $"{flag}: '{text}' is not a position in a topic", $"Write start, end, an offset, {TimeText.Forms}"),
+        var word => TopicPosition.At(MomentFlag.Read(times => times.Time(flag, word, "start, end, an offset, "))),
     };
 
     /// <summary>Reads the value of <c>-age</c>, or of a similar flag.</summary>
@@ -153,7 +151,7 @@ internal static class TopicWords
             }
         }
         TopicStep publish = Publish(topic, Message(text, key, headers), text.Read(value, "value"), partition);
-        return ToTimer(publish, new TimerFields(name => timer.GetValueOrDefault(name), "-"));
+        return ToTimer(publish, new TimerFields(name => timer.GetValueOrDefault(name), MomentText.Typed, "-"));
     }
 
     private static long? Number(string text) =>

@@ -168,6 +168,10 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
             OperationKind.TransferLeadership, new TransferLeadership { Target = target ?? "" }.ToByteArray(),
             cancellation);
 
+    /// <summary>Lets the time of the log jump to the voters' clocks, over a lag of at most this length.</summary>
+    internal ValueTask<ClientResult> AcceptClocksAsync(long lagMs, CancellationToken cancellation) =>
+        Submit(OperationKind.AcceptClocks, new AcceptClocks { LagMs = (ulong)lagMs }.ToByteArray(), cancellation);
+
     /// <summary>
     /// Reads or replaces the faults that the node at one address injects. The result's payload is the current
     /// <see cref="Faults"/>, serialized.
@@ -216,7 +220,9 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
             return new ValueTask<ClientResult>(Outcomes.TooLarge(body.Length, RequestSizeBytesMax));
         (Endpoint? target, ReadMode reads) =
             kind == OperationKind.Read ? (_readFrom, call.Reads ?? _reads) : (null, ReadMode.Server);
-        if (target is not null && KvCommandView.OperationOf(body.Span) == KvCommand.Types.Operation.KafkaHeartbeat)
+        // Only the leader answers these.
+        if (target is not null && (call.Reads == ReadMode.Log
+            || KvCommandView.OperationOf(body.Span) == KvCommand.Types.Operation.KafkaHeartbeat))
             target = null;
         return _loop.Submit(kind, body, target, call.Cancellation, reads, call, TopicTraffic.Of(body.Span));
     }

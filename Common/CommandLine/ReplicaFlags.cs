@@ -43,9 +43,6 @@ internal sealed class ReplicaFlags
     private readonly FlagOption<bool> _restored = Flag.Switch(
         "restored", "the data directory was restored from an older copy: do not vote until it has caught up; for one "
             + "start");
-    private readonly FlagOption<bool> _trustClock = Flag.Switch(
-        "trust-clock", "if the time of the log is behind the voters' clocks, catch up at once and delete the keys "
-            + "that have expired by them; messages are kept; for one start");
     private readonly FlagOption<string?> _logFolder = Flag.Value<string?>(
         "logfolder", "FOLDER", "also write each applied command to a log in this folder, and flush it before "
             + $"responding; its variable is {MisspeltVariables.ReplicaLogFolder}",
@@ -103,7 +100,7 @@ internal sealed class ReplicaFlags
         _id.Required = true;
         Option[] options =
         [
-            _id, _port, _raft, _hjoin, _join, _hrecov, _feed, _peers, _data, _inMemory, _restored, _trustClock,
+            _id, _port, _raft, _hjoin, _join, _hrecov, _feed, _peers, _data, _inMemory, _restored,
             _logFolder, _logBatch, .. own, _reads, _snapshot, _keep, _keepSeconds, _priority, _nonVoter, _election,
             _heartbeat, _batchWait, _advertise, _insecure, _http, _chaos, _cpuProfile, _memoryProfile, _logFormat,
             _verbose, _quiet, .. _tls.Options, _auth, _founded, _checkFlags,
@@ -172,7 +169,6 @@ internal sealed class ReplicaFlags
             FoundedPath = parsed.GetValue(_founded),
             InMemory = parsed.GetValue(_inMemory),
             Restored = parsed.GetValue(_restored),
-            TrustClock = parsed.GetValue(_trustClock),
             Insecure = parsed.GetValue(_insecure),
             Chaos = parsed.GetValue(_chaos),
             Priority = parsed.GetValue(_priority),

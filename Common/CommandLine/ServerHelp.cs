@@ -29,7 +29,7 @@ internal static class ServerHelp
             "-file", "-slots", "-slotsize", "-maxmemory", "-keymax", "-valuemax", "-snapshot", "-keep", "-keepfor"),
         new("flags for replication",
             "-nonvoter", "-priority", "-reads", "-election", "-heartbeat", "-batch-wait", "-hrecov", "-feed", "-zmq"),
-        new("flags for recovery", "-restored", "-trust-clock"),
+        new("flags for recovery", "-restored"),
         Output,
         new("flags for experiments",
             "-inmem", "-logfolder", "-logbatch", "-preload", "-discard", "-cs733", "-chaos", "-cpuprofile",

@@ -57,7 +57,7 @@ internal static class Permissions
         Request.ReadFieldNumber or Request.WatchFieldNumber => Rights.Read,
         Request.WriteFieldNumber or Request.ChangeSessionFieldNumber => Rights.Write,
         Request.RemoveMemberFieldNumber or Request.ChangeMembersFieldNumber or Request.TransferLeadershipFieldNumber
-            or Request.ChangeFaultsFieldNumber => Rights.Administer,
+            or Request.ChangeFaultsFieldNumber or Request.AcceptClocksFieldNumber => Rights.Administer,
         _ => Rights.Unlisted,
     };
 
@@ -230,6 +230,10 @@ internal static class Permissions
 
     private static Resource FirstNameOf(scoped in StoreCommand command)
     {
+        // The index of a time shows no data, and the readers of topics ask for it too.
+        if (command.Operation == Operation.Past
+            && PastQuery.Parser.ParseOrNull(command.TopicBody) is { Kind: PastQuery.Types.Kind.Locate })
+            return default;
         if (command.Operation is not (Operation.TopicWrite or Operation.TopicQuery or Operation.TopicFetch))
             return Resource.Key(command.Key);
         return command.IsListing ? Resource.TopicListing(command.Key) : Resource.Topic(command.Key);

@@ -33,8 +33,11 @@ internal static class RefusalReason
     /// <summary>With <see cref="Code.Refused"/>: the cluster lacks the version of the command.</summary>
     public static ReadOnlySpan<byte> CommandVersion => "command_version"u8;
 
-    /// <summary>With <see cref="Code.Refused"/>: the log's time is far behind the clock of a single voter.</summary>
+    /// <summary>With <see cref="Code.Refused"/>: the log's time is far behind the voters' clocks.</summary>
     public static ReadOnlySpan<byte> ClockLag => "clock_lag"u8;
+
+    /// <summary>With <see cref="Code.Refused"/>: the request names a time that has not come.</summary>
+    public static ReadOnlySpan<byte> Future => "future"u8;
 
     /// <summary>Whether a response names another route for the request.</summary>
     public static bool IsMoved(Code code, ReadOnlySpan<byte> payload) =>

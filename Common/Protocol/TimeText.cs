@@ -6,14 +6,20 @@ namespace Chorus.Common.Protocol;
 /// <summary>Reads the times and durations of flags, routes, settings and dumps. Invalid text gives null.</summary>
 internal static partial class TimeText
 {
-    /// <summary>The forms of <see cref="Time"/> and <see cref="Duration"/>, for errors.</summary>
-    public const string Forms =
-        "a time such as 2030-01-31T12:00:00Z, a Unix time such as @1896091200, or a duration before now such as 1h30m";
-
     private const RegexOptions Options = RegexOptions.IgnorePatternWhitespace | RegexOptions.CultureInvariant;
 
     // In the year 5138 as seconds, and in 1973 as milliseconds.
     private const decimal UnixSecondsMax = 1e11m;
+
+    /// <summary>Writes the time of a record exactly, so that it can be asked for again.</summary>
+    public static string Of(long unixMicros)
+    {
+        // The round-trip format is several times as fast as a custom one. It only has a digit too many.
+        Span<char> text = stackalloc char[28];
+        DateTime.UnixEpoch.AddTicks(unixMicros * TimeSpan.TicksPerMicrosecond)
+            .TryFormat(text, out _, "O", CultureInfo.InvariantCulture);
+        return string.Concat(text[..^2], "Z");
+    }
 
     /// <summary>
     /// Numbers with units, such as <c>1h30m</c>, <c>1.5s</c> or <c>2 weeks</c>, or ISO 8601, such as <c>PT1H</c>.
@@ -41,12 +47,16 @@ internal static partial class TimeText
         (Number(text) ?? Duration(text)?.TotalMilliseconds) is { } ms && double.IsInteger(ms) ? ms : null;
 
     /// <summary>
-    /// A time of RFC 3339, in which all after the date is optional and UTC is the default; or <c>@</c> and a Unix time
-    /// in seconds, milliseconds, microseconds or nanoseconds, which its size tells apart.
+    /// A time of RFC 3339, in which all after the date is optional; or <c>@</c> and a Unix time in seconds,
+    /// milliseconds, microseconds or nanoseconds, which its size tells apart. Only <c>MomentText</c> calls this.
     /// </summary>
-    public static DateTimeOffset? Time(string text)
+    /// <param name="text">The text.</param>
+    /// <param name="hasZone">False if the text does not say which instant it means. The result is then in UTC.</param>
+    public static DateTimeOffset? Time(string text, out bool hasZone)
     {
-        if (TimePattern().Match(text) is not { Success: true } match)
+        Match match = TimePattern().Match(text);
+        hasZone = match.Groups["unix"].Success || match.Groups["zone"].Success;
+        if (!match.Success)
             return null;
         string Part(string group, string absent) => match.Groups[group] is { Success: true } part ? part.Value : absent;
         if (match.Groups["unix"].Success)
@@ -65,12 +75,6 @@ internal static partial class TimeText
             "yyyy-MM-dd HH:mm:ss.FFFFFFF zzz", CultureInfo.InvariantCulture, DateTimeStyles.None,
             out DateTimeOffset time) ? time : null;
     }
-
-    /// <summary>A <see cref="Time"/>, or a <see cref="Duration"/> before <paramref name="now"/>.</summary>
-    public static DateTimeOffset? TimeOrAgo(string text, DateTimeOffset now) =>
-        Duration(text) is not { } ago ? Time(text)
-        : ago < now - DateTimeOffset.UnixEpoch ? now - ago
-        : DateTimeOffset.UnixEpoch;
 
     private static double? Number(string text) =>
         double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out double number)
@@ -110,7 +114,7 @@ internal static partial class TimeText
         ^(?:@(?<unix>[0-9]{1,19}(?:\.[0-9]{1,9})?)
         |(?<date>\d{4}-\d\d-\d\d)
           (?:[T\ ](?<clock>\d\d:\d\d)(?::(?<seconds>\d\d)(?:[.,](?:(?<fraction>\d{1,7})\d*)?)?)?
-          \ ?(?:Z|(?<hours>[+-]\d\d?)(?::?(?<minutes>\d\d))?)?(?:\ ?UTC)?)?)\z
+          \ ?(?<zone>Z|(?<hours>[+-]\d\d?)(?::?(?<minutes>\d\d))?)?(?<zone>\ ?UTC)?)?)\z
         """,
         Options | RegexOptions.IgnoreCase)]
     private static partial Regex TimePattern();

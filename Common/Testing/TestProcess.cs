@@ -133,14 +133,15 @@ internal sealed class TestProcess
         Bootstrap = _node.Bootstrap,
         Raft = Raft,
         TickMicros = TickMicros,
-        // The test decides how long a node was off, and its clock is never wrong.
-        TrustsClock = true,
         Snapshots = _world.Options.Snapshots,
         Seed = _world.Random.NextBits(),
     };
 
     private void Work()
     {
+        // The test decides how long a node was off, and its clock is never wrong.
+        if (Replica.Context.Time.UnconfirmedLagMicros is > 0 and long lagMicros)
+            Replica.Context.Time.TryAcceptLag(lagMicros);
         Replica.DoWork();
         if (Replica.Installed is not null)
             _node.BeginAnew();

@@ -1,9 +1,10 @@
 using System.CommandLine;
 using System.Text;
-using Chorus.Common.Backup;
+using Chorus.Common.Client;
 using Chorus.Common.Feed;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
+using Chorus.Common.Past;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
 
@@ -13,11 +14,11 @@ namespace Chorus.Logger.Tools;
 internal sealed class DumpCommand(ToolContext context)
 {
     private readonly Argument<string> _folder = ToolFlags.Folder("DIR");
-    private readonly FlagOption<LogPoint?> _from = ToolFlags.Point(
+    private readonly FlagOption<Moment?> _from = MomentFlag.Of(
         "from", "first index, or a time such as 2030-01-31T12:00:00Z, or 10m for ten minutes ago (default: the first "
             + "kept)");
-    private readonly FlagOption<LogPoint?> _to =
-        ToolFlags.Point("to", "last index, or the time before which it stops (default: the last)");
+    private readonly FlagOption<Moment?> _to =
+        MomentFlag.Of("to", "last index, or the time before which it stops (default: the last)");
     private readonly FlagOption<RecordKind?> _kind = Flag.Value<RecordKind?>(
         "kind", "KIND", "only command, configuration, session or noop", ToolFlags.ParseKind, null, null);
     private readonly FlagOption<string?> _key = Flag.Text(
@@ -44,33 +45,25 @@ internal sealed class DumpCommand(ToolContext context)
 
     private int Run(ParseResult parsed, CancellationToken stop)
     {
-        (LogPoint? start, LogPoint? end) = (parsed.GetValue(_from), parsed.GetValue(_to));
-        var filter = new RecordFilter(parsed.GetValue(_kind), parsed.GetValue(_key))
-        {
-            FromMicros = start is { Index: null } ? start.TimeMicros : long.MinValue,
-            UntilMicros = end is { Index: null } ? end.TimeMicros : long.MaxValue,
-        };
-        if (filter.FromMicros > filter.UntilMicros)
-            throw ChorusException.Usage($"-from {start!.Text} is after -to {end!.Text}", "Swap them");
+        (Moment? start, Moment? end) = (parsed.GetValue(_from), parsed.GetValue(_to));
+        Moment.CheckOrder(start, end);
+        var filter = new RecordFilter(parsed.GetValue(_kind), parsed.GetValue(_key));
         ToolFormat format = parsed.GetValue(ToolFlags.StreamFormat);
         bool asTable = format == ToolFormat.Table || (format == ToolFormat.Any && context.IsTerminal);
-        LogIndex to = end?.Index ?? new LogIndex(ulong.MaxValue - 1);
+        LogIndex to = new(end?.Index ?? ulong.MaxValue - 1);
         if (AppliedLogReader.FindOne(parsed.GetValue(_folder)!) is { } file)
         {
-            new AppliedLogTool(context, file, stop).Dump(start?.Index ?? new LogIndex(1), to, filter, asTable);
+            // Such a file has only commands, and no notes by which a time could be converted.
+            filter.FromMicros = start == Moment.Now ? long.MaxValue : start?.TimeMicros ?? 0;
+            filter.UntilMicros = end?.Time is null ? long.MaxValue : end.TimeMicros;
+            new AppliedLogTool(context, file, stop).Dump(new LogIndex(start?.Index ?? 1), to, filter, asTable);
             return ExitCodes.Ok;
         }
         LogFolder folder = LogFolder.Open(parsed.GetValue(_folder)!);
         LogExtent extent = folder.Extent;
-        LogIndex from = start?.Index ?? start?.FirstAtTime(folder) ?? extent.First;
-        if (start is { Index: null } && from == extent.First && from.Value > 1)
-        {
-            throw ChorusException.Failed(
-                "not_kept", $"{folder.Location} begins with record {from}, which is not before {start.Text}",
-                $"Use -from {from}, or another folder");
-        }
+        LogIndex from = start is null ? extent.First : FindFirst(folder, start);
         CheckRange(folder, from, to);
-        if (end is { Index: null } && end.FirstAtTime(folder) is var after && after <= extent.Limit.Index)
+        if (end?.Time is not null && FindFirst(folder, end) is var after && after <= extent.Limit.Index)
             to = new LogIndex(Math.Max(after.Value, from.Value) - 1);
         LogIndex last = LogIndex.Min(to, extent.Limit.Index);
         using var reader = new LogReader(folder.Storage);
@@ -88,8 +81,19 @@ internal sealed class DumpCommand(ToolContext context)
         if (to > last)
             ToolReading.ThrowDamage(folder);
         if (start is { Index: null } && from > extent.Limit.Index)
-            context.Error.WriteLine($"note: all records are older than {start.Text}. A time without a zone is UTC");
+            context.Error.WriteLine($"note: all records are older than {start}");
         return ExitCodes.Ok;
+    }
+
+    private static LogIndex FindFirst(LogFolder folder, Moment moment)
+    {
+        if (moment.Index is { } index)
+            return new LogIndex(index);
+        PastPage page = FolderMoments.Locate(folder, moment);
+        ulong first = Math.Max(page.Index, folder.Extent.First.Value);
+        return page.State == PastPage.Types.State.Read ? new LogIndex(page.Index + 1) : throw ChorusException.Failed(
+            "not_kept", $"{folder.Location} begins with record {first}, which is not before {moment}",
+            $"Use -from {first}, or another folder");
     }
 
     // The records before a damage are still printed, and the walk reports the damage when it gets there.
@@ -119,7 +123,7 @@ internal sealed class DumpCommand(ToolContext context)
             throw ChorusException.Failed(
                 "not_there",
                 $"record {from} is not there: {folder.Location} ends with record {extent.Limit.Index}",
-                "Use a smaller -from");
+                from.Value >= 1_000_000_000 ? $"If that is a Unix time, write @{from}" : "Use a smaller -from");
     }
 }
 
@@ -130,9 +134,9 @@ internal sealed class RecordFilter(RecordKind? kind, string? keyPrefix)
 {
     private readonly byte[]? _prefix = keyPrefix is null ? null : Encoding.UTF8.GetBytes(keyPrefix);
 
-    public long FromMicros { get; init; } = long.MinValue;
+    public long FromMicros { get; set; } = long.MinValue;
 
-    public long UntilMicros { get; init; } = long.MaxValue;
+    public long UntilMicros { get; set; } = long.MaxValue;
 
     public bool Accepts(in RecordHeader header, ReadOnlySpan<byte> content)
     {

@@ -23,10 +23,6 @@ internal static class ToolFlags
             + "read-only, so its process may be running",
     };
 
-    /// <summary>A flag with an index or a time; null where it is not given.</summary>
-    public static FlagOption<LogPoint?> Point(string name, string help) =>
-        Flag.Value<LogPoint?>(name, "INDEX|TIME", help, text => LogPoint.Parse($"-{name}", text), null, null);
-
     /// <summary>The name of a kind in flags and in answers.</summary>
     public static string NameOf(RecordKind kind) => kind switch
     {

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
 using Chorus.Raft;
 
 namespace Chorus.Logger.Tools;
@@ -37,7 +38,7 @@ internal static class ToolText
     /// <summary>2026-01-31T12:00:00.123456Z; the number itself where it is no date.</summary>
     /// <param name="micros">Microseconds since 1970.</param>
     public static string Time(long micros) =>
-        micros is >= 0 and <= TimeMax ? Moment.TextOf(micros) : micros.ToString(CultureInfo.InvariantCulture);
+        micros is >= 0 and <= TimeMax ? TimeText.Of(micros) : micros.ToString(CultureInfo.InvariantCulture);
 
     /// <summary>Whether bytes are UTF-8 without other control characters than line breaks and tabs.</summary>
     public static bool IsText(ReadOnlySpan<byte> bytes) => Plain.Matches(bytes);

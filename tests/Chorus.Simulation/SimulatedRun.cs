@@ -80,6 +80,8 @@ internal sealed class SimulatedRun
             _lateVoter = new LateVoter(_cluster, _operator);
         _oddStarts = new OddStarts(_cluster);
         _ = new MachineSleeps(_cluster);
+        if (MachineSleeps.AuditsRanges(id))
+            _ = new Past.RangeAudit(_context, () => null, _ => new(_context, _cluster.Nodes, _cluster.Loggers));
         if (_context.Topics is not null)
             _topics = new TopicWorkload(_cluster, _operator, TidyAndPass);
         if (_context.Topics is not null && id.Has("archives", 0.5))

@@ -1,6 +1,7 @@
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
 
 namespace Chorus.Client.Cluster;
 
@@ -15,8 +16,6 @@ internal sealed class RollingUpgrade(Launcher launcher)
 {
     private const string Cure = "No further server was stopped. Fix that and repeat the upgrade, or go back by "
         + "upgrading to the previous programs, image or flags";
-
-    private const string TrustClock = "trust-clock";
 
     private readonly List<string> _notUpgraded = [];
 
@@ -66,7 +65,6 @@ internal sealed class RollingUpgrade(Launcher launcher)
         launcher.Store(rollout.Plan with { IsAbandoned = false });
         IReadOnlyList<RestartedProcess> restarted = await RunAsync(installsOwnRelease).ConfigureAwait(false);
         launcher.Store(launcher.Plan with { HasFormed = true });
-        await DropTrustInClockAsync().ConfigureAwait(false);
         // A server that was left out may still run the old programs.
         ClusterHost?[] busy = [.. launcher.Plan.Servers.Except(Plan.Servers).Select(server => server.Host)];
         await Target.EndUpgradeAsync(Plan.Where(server => !busy.Contains(server.Host))).ConfigureAwait(false);
@@ -84,18 +82,6 @@ internal sealed class RollingUpgrade(Launcher launcher)
     {
         string? upstream = FlagList.ValueOf(FlagList.ForLoggers(plan.Flags), "upstream");
         return processes.OrderBy(process => process.IsLogger && process.Name == upstream);
-    }
-
-    // The flag is meant for one start. At a later one, a clock with a wrong year would delete keys.
-    private async Task DropTrustInClockAsync()
-    {
-        if (!FlagList.Has(Plan.Flags, TrustClock))
-            return;
-        ClusterPlan settled = launcher.Plan with { Flags = FlagList.Without(Plan.Flags, [TrustClock]) };
-        await Target.InstallAsync(new Rollout(RolloutKind.Upgrade, launcher.Plan, settled, [.. Plan.Processes]))
-            .ConfigureAwait(false);
-        launcher.Store(settled);
-        Context.Report($"the next start is without -{TrustClock}");
     }
 
     private void ConfirmLosses(UpgradeRequest request, ClusterPlan wanted)
@@ -129,6 +115,15 @@ internal sealed class RollingUpgrade(Launcher launcher)
             }
             if (status.InMemory.FirstOrDefault() is { } node)
                 throw ChorusException.Failed("in_memory", $"{node} runs with -inmem: a restart loses its data");
+            // An upgraded leader would refuse publishes in the middle of the upgrade.
+            if (status.LogLag.TotalMicroseconds > LogClock.ServedLagMicrosMax)
+            {
+                throw ChorusException.Failed(
+                    "log_lags",
+                    $"nothing was changed: the time of the log is {status.LogLag.TotalHours:0} h behind the clocks",
+                    "If a clock is wrong, correct it. Otherwise run Client accept-clocks; for servers of 0.12.0, run "
+                        + "cluster upgrade -set trust-clock with the Client of 0.12.0");
+            }
         }
     }
 

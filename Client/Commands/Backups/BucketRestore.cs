@@ -1,8 +1,11 @@
+using System.Collections.Concurrent;
 using Chorus.Bucket;
 using Chorus.Common.Backup;
+using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
+using Chorus.Common.Past;
 using Chorus.Common.Snapshots;
 using Chorus.Raft;
 using Plural = Chorus.Common.Protocol.Plural;
@@ -20,6 +23,9 @@ internal sealed class BucketRestore : IDisposable
     private const int AttemptsMax = 4;
     private const int ChunkBytes = 1 << 20;
 
+    // A search for notes counts an object as at least this long, which limits its requests.
+    private const int SearchedBytesMin = 128 << 10;
+
     private static readonly string[] NodeFiles = [NodeDirectory.IdentityName, "lock", "pid"];
 
     private readonly Terminal _terminal;
@@ -33,7 +39,6 @@ internal sealed class BucketRestore : IDisposable
     private readonly List<string> _damagedKeys = [];
     private NodeDirectory? _directory;
     private MissingParents? _parents;
-    private RestorePlan? _downloaded;
     private Guid? _heir;
 
     /// <summary>Finds the cluster, and lists its folder.</summary>
@@ -72,67 +77,18 @@ internal sealed class BucketRestore : IDisposable
     /// <param name="to">The state that is wanted; null: the newest.</param>
     /// <param name="data">The data directory that is to be made.</param>
     /// <param name="allowsMissing">Whether messages may be missing.</param>
-    /// <returns>The temporary folder.</returns>
-    public string Download(LogPoint? to, string data, bool allowsMissing)
+    /// <returns>The temporary folder, and the last index of that state; null for the newest.</returns>
+    public (string Folder, LogIndex? Last) Download(Moment? to, string data, bool allowsMissing)
     {
-        var planner = new RestorePlanner(Location, _listing, allowsMissing);
-        RestorePlan plan = to switch
-        {
-            null => planner.ToEnd(),
-            { Index: { } index } => planner.ToIndex(index.Value),
-            _ => planner.ToTime(to.TimeMicros),
-        };
-        // Such an object is left out of the log, which then seems to end earlier.
-        bool wantsMore = to is null || (to.Index is null && plan.LastMicros < to.TimeMicros);
-        if (wantsMore && _listing.WrongLengths.FirstOrDefault(key => LogObject.Parse(key)?.Last > plan.Last) is { } cut)
-            throw RestoreCommands.MissingWrites($"{Location}{cut} {BucketErrors.WrongLength}", new LogIndex(plan.Last));
-        _parents = new MissingParents(data);
-        NodeDirectory directory = _directory = OpenDirectory(data);
-        directory.SetCluster(_cluster.Id, _cluster.ReadStateBase(_root));
-        for (int attempt = 1; ; attempt++)
-        {
-            _terminal.Error.WriteLine(
-                $"downloading {DownloadProgress.TextOf(plan.Bytes)} from {Location} to "
-                    + $"{directory.Storage.Location}: {plan}");
-            using var progress = new DownloadProgress(_terminal.Error, _terminal.IsErrorTerminal, plan.Bytes);
-            var download = new PlanDownload(_folder, plan, new ParallelCalls(CallsMax), progress.Add);
-            try
-            {
-                Write(download, plan.Base, directory);
-                AncestorsFile.Store(directory.Storage, _cluster.ReadAncestors(_root));
-                if (_cluster.UsesKeyring(_root))
-                    KeyringUsedFile.Store(directory.Storage);
-                _downloaded = plan;
-                return directory.Storage.Location;
-            }
-            catch (ChorusException error)
-                when (download.DamagedKeys.Count > 0 && (allowsMissing || attempt < AttemptsMax))
-            {
-                _terminal.Error.WriteLine($"warning: {error.Message}");
-                download.DamagedKeys.ForEach(_listing.Exclude);
-                _damagedKeys.AddRange(download.DamagedKeys);
-                plan = Replan(planner, to, plan);
-                Empty(directory);
-            }
-        }
-    }
-
-    /// <summary>Reads the records around a cut that lie before or after the downloaded ones.</summary>
-    /// <exception cref="ChorusException">Some of them cannot be read.</exception>
-    public void AddOtherRecordsTo(TimeCut cut)
-    {
-        RestorePlan plan = _downloaded!;
-        IEnumerable<LogObject> others = _listing.LogBetween(cut.FromMicros, cut.UntilMicros)
-            .Where(one => one.First <= plan.Base.Index || one.Last > plan.Last);
-        var calls = new ParallelCalls(CallsMax);
-        foreach ((LogObject records, byte[]? bytes) in calls.Run(others, one => one.Bytes, one => one.Read(_folder)))
-        {
-            if (bytes is null)
-                throw BucketErrors.Damaged(Location, records.Key, "is missing or damaged");
-            var reader = new RecordReader(bytes, new LogIndex(records.First), verify: false);
-            while (reader.Read())
-                cut.Add(reader.Header, reader.Payload);
-        }
+        Moment? time = to is { Index: null } ? to.Time ?? DateTimeOffset.UtcNow : null;
+        ClockTimeline? timeline = time is null ? null : ReadTimeline(time.TimeMicros);
+        long? logMicros = timeline?.Find(time!.TimeMicros).Micros;
+        string folder = Download(to?.Index, logMicros, data, allowsMissing);
+        if (to is null)
+            return (folder, null);
+        if (time is not null && _folder.Get(CompleteMark.Name) is { } mark)
+            CompleteMark.Decode(mark)?.Overwrite(_directory!.Storage);
+        return (folder, FolderMoments.FindState(LogFolder.Open(folder), time ?? to, null, timeline, Location));
     }
 
     /// <summary>Lets the new cluster read the old messages of the bucket.</summary>
@@ -212,6 +168,74 @@ internal sealed class BucketRestore : IDisposable
         _parents?.RemoveIfEmpty();
     }
 
+    private string Download(ulong? index, long? logMicros, string data, bool allowsMissing)
+    {
+        var planner = new RestorePlanner(Location, _listing, allowsMissing);
+        RestorePlan plan = index is not null ? planner.ToIndex(index.Value)
+            : logMicros is not null ? planner.ToTime(logMicros.Value)
+            : planner.ToEnd();
+        // Such an object is left out of the log, which then seems to end earlier.
+        bool wantsMore = index is null && !(plan.LastMicros >= logMicros);
+        if (wantsMore && _listing.WrongLengths.FirstOrDefault(key => LogObject.Parse(key)?.Last > plan.Last) is { } cut)
+            throw RestoreCommands.MissingWrites($"{Location}{cut} {BucketErrors.WrongLength}", new LogIndex(plan.Last));
+        _parents = new MissingParents(data);
+        NodeDirectory directory = _directory = OpenDirectory(data);
+        directory.SetCluster(_cluster.Id, _cluster.ReadStateBase(_root));
+        for (int attempt = 1; ; attempt++)
+        {
+            _terminal.Error.WriteLine(
+                $"downloading {DownloadProgress.TextOf(plan.Bytes)} from {Location} to "
+                    + $"{directory.Storage.Location}: {plan}");
+            using var progress = new DownloadProgress(_terminal.Error, _terminal.IsErrorTerminal, plan.Bytes);
+            var download = new PlanDownload(_folder, plan, new ParallelCalls(CallsMax), progress.Add);
+            try
+            {
+                Write(download, plan.Base, directory);
+                AncestorsFile.Store(directory.Storage, _cluster.ReadAncestors(_root));
+                if (_cluster.UsesKeyring(_root))
+                    KeyringUsedFile.Store(directory.Storage);
+                return directory.Storage.Location;
+            }
+            catch (ChorusException error)
+                when (download.DamagedKeys.Count > 0 && (allowsMissing || attempt < AttemptsMax))
+            {
+                _terminal.Error.WriteLine($"warning: {error.Message}");
+                download.DamagedKeys.ForEach(_listing.Exclude);
+                _damagedKeys.AddRange(download.DamagedKeys);
+                plan = Replan(planner, index, logMicros, plan);
+                Empty(directory);
+            }
+        }
+    }
+
+    // The notes around a time may lie in objects that its state does not need.
+    private ClockTimeline ReadTimeline(long timeMicros)
+    {
+        List<LogObject> log = _listing.Log;
+        int middle = log.TakeWhile(records => records.TimeMicros < timeMicros).Count();
+        ConcurrentDictionary<int, NotedRun> runs = [];
+        IEnumerable<NotedRun> Search(IEnumerable<int> places) => new ParallelCalls(CallsMax)
+            .Run(places, place => log[place].Bytes, place => runs.GetOrAdd(place, ReadNotes))
+            .Select(call => call.Result);
+
+        IEnumerable<int> all = Enumerable.Range(0, log.Count);
+        return new ClockTimeline(
+            [Search(all.Take(middle).Reverse()), Search(all.Skip(middle)), Search(all.Reverse())],
+            log.Count > 0 ? log.Max(records => records.TimeMicros) : 0);
+
+        NotedRun ReadNotes(int place)
+        {
+            LogObject records = log[place];
+            // If the state needs a damaged object, its download says so. A note that still holds is repeated.
+            byte[] bytes = records.Read(_folder) ?? [];
+            long previousMicros = place > 0 ? log[place - 1].TimeMicros : 0;
+            return NotedRun.Of(bytes, records.First, previousMicros) with
+            {
+                SizeBytes = Math.Max(records.Bytes, SearchedBytesMin),
+            };
+        }
+    }
+
     // Uploads the messages that only the log has, and refuses a history that still has gaps.
     private void CompleteHistory(ReplayedState state)
     {
@@ -288,11 +312,11 @@ internal sealed class BucketRestore : IDisposable
     }
 
     // Without the damaged object the log may end earlier, which must not pass for its end.
-    private static RestorePlan Replan(RestorePlanner planner, LogPoint? to, RestorePlan failed)
+    private static RestorePlan Replan(RestorePlanner planner, ulong? index, long? logMicros, RestorePlan failed)
     {
-        if (to is { Index: null } && planner.ToTime(to.TimeMicros) is var plan && plan.LastMicros >= to.TimeMicros)
+        if (logMicros is { } micros && planner.ToTime(micros) is var plan && plan.LastMicros >= micros)
             return plan;
-        return planner.ToIndex(to?.Index?.Value ?? failed.Last);
+        return planner.ToIndex(index ?? failed.Last);
     }
 
     private static void Write(PlanDownload download, BaseObject from, NodeDirectory directory)

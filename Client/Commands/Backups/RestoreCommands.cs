@@ -5,10 +5,12 @@ using Chorus.Bucket;
 using Chorus.Client.CommandLine;
 using Chorus.Client.Topics;
 using Chorus.Common.Backup;
+using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
+using Chorus.Common.Past;
 using Chorus.Common.Shards;
 using Chorus.Raft;
 using Plural = Chorus.Common.Protocol.Plural;
@@ -35,10 +37,9 @@ internal sealed class RestoreCommands(CommandContext context)
         "feed", "its feed address (default: the port of -raft + 4000)");
     private readonly FlagOption<bool> _dryRun = Flag.Switch(
         "dry-run", "read and verify everything and show the result, but write nothing");
-    private readonly FlagOption<LogPoint?> _to = Flag.Value<LogPoint?>(
-        "to", "INDEX|TIME", "last log index to restore, or the state just before a time such as 2030-01-31T12:00:00Z, "
-            + "or 10m for ten minutes ago; needed if later writes are known to be missing (default: all)",
-        text => LogPoint.Parse("-to", text), null, null);
+    private readonly FlagOption<Moment?> _to = MomentFlag.Of(
+        "to", "last log index to restore, or the state just before a time such as 2030-01-31T12:00:00Z, or 10m for ten "
+            + "minutes ago; needed if later writes are known to be missing (default: all)");
     private readonly FlagOption<string?> _group = Flag.Text(
         "group", "NAME", "the group to restore from the backup of a sharded store").WithoutVariable();
     private readonly FlagOption<bool> _allowMissing = Flag.Switch(
@@ -118,7 +119,8 @@ internal sealed class RestoreCommands(CommandContext context)
             logger!.PlanHeir(
                 parsed.GetValue(_logFolder), parsed.GetValue(_heirId), data, isDryRun: parsed.GetValue(_dryRun));
         }
-        LogIndex? to = parsed.GetValue(_to) is { } point ? point.Index ?? IndexAt(point, folder, end) : null;
+        LogIndex? to =
+            parsed.GetValue(_to) is { } moment ? FolderMoments.FindState(LogFolder.Open(folder), moment, end) : null;
         return Run(parsed, folder, data, new End(to ?? end, to is not null), isForced: false, stop, logger: logger);
     }
 
@@ -126,28 +128,11 @@ internal sealed class RestoreCommands(CommandContext context)
     {
         BucketAddress address = _endpoint.Complete(parsed, BucketAddress.Parse(source), context.Terminal.Variable);
         string data = DataOf(parsed);
-        LogPoint? point = parsed.GetValue(_to);
         using var bucket = new BucketRestore(
             address, parsed.GetValue(_cluster), parsed.GetValue(_group), context.Terminal, stop);
-        string folder = bucket.Download(point, data, parsed.GetValue(_allowMissing));
-        LogIndex? to = point is null ? null : point.Index ?? IndexAt(point, folder, null, bucket);
+        (string folder, LogIndex? to) = bucket.Download(parsed.GetValue(_to), data, parsed.GetValue(_allowMissing));
         context.Terminal.Error.WriteLine("rebuilding the state");
         return Run(parsed, folder, data, new End(to, to is not null), isForced: false, stop, bucket);
-    }
-
-    // Unlike an index, a time may lie after the end, because the cluster was idle. It returns null then.
-    private LogIndex? IndexAt(LogPoint time, string source, LogIndex? end, BucketRestore? bucket = null)
-    {
-        LogFolder folder = LogFolder.Open(source);
-        LogIndex last = time.LastBeforeTime(folder);
-        if (CutWarning.Of(source, time, LogIndex.Min(last, end ?? last), bucket) is { } warning)
-            context.Terminal.Error.WriteLine($"warning: {warning}");
-        if (last < (end ?? folder.Commit))
-            return last;
-        context.Terminal.Error.WriteLine(
-            $"warning: {bucket?.Location ?? folder.Location} ends before {time.Text}, so all of it is restored. It "
-                + "may lack later writes");
-        return null;
     }
 
     private Command ForceRecovery()

@@ -6,6 +6,7 @@ using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
+using Chorus.Common.Past;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
 using Google.Protobuf;
@@ -29,9 +30,8 @@ internal sealed class SalvageCommand(Terminal terminal, FolderArchive archive, b
             Description = "only this topic (default: all, and each line names its topic)",
             Arity = ArgumentArity.ZeroOrOne,
         };
-        FlagOption<LogPoint?> to = Flag.Value<LogPoint?>(
-            "to", "INDEX|TIME", "the state that was restored, as for restore (default: the end of the log)",
-            text => LogPoint.Parse("-to", text), null, null);
+        FlagOption<Moment?> to =
+            MomentFlag.Of("to", "the state that was restored, as for restore (default: the end of the log)");
         return new Command(
             "salvage", "Prints the messages in the folder of a Logger that are newer than the state which restore "
                 + "makes of it, as the lines of JSON that publish -json reads. It needs no cluster.")
@@ -51,7 +51,7 @@ internal sealed class SalvageCommand(Terminal terminal, FolderArchive archive, b
             });
     }
 
-    private static void Run(Terminal terminal, string path, string? topic, LogPoint? to, CancellationToken stop)
+    private static void Run(Terminal terminal, string path, string? topic, Moment? to, CancellationToken stop)
     {
         LogFolder folder = LogFolder.Open(path);
         if (!LoggerRestore.IsOfLogger(folder))
@@ -60,7 +60,7 @@ internal sealed class SalvageCommand(Terminal terminal, FolderArchive archive, b
                 "not_a_logger", $"{folder.Location} is not the folder of a Logger",
                 "Name the subfolder of a Logger's -logfolder that bears its name");
         }
-        LogIndex? last = to is null ? null : to.Index ?? to.LastBeforeTime(folder);
+        LogIndex? last = to is null ? null : FolderMoments.FindState(folder, to);
         var restored = new RestoredOffsets(StateReplay.Run(path, last, withUncommitted: false, stop).Store.Topics);
         var archive = FolderArchive.Open(RecordArchive.OwnerOf(folder.Storage), stop);
         ArchivedPartition[] partitions =

@@ -16,7 +16,7 @@ internal sealed class ExportCommand(CommandContext context)
         "consistent", "name the exported index of the log; refuses a sharded store, whose groups have none in common");
 
     private readonly FlagOption<Moment?> _at =
-        PastFlags.When("at", $"the keys as they were then (default: now). {PastFlags.Forms}");
+        MomentFlag.Of("at", $"the keys as they were then (default: now). {MomentFlag.Forms}");
 
     public Command Create()
     {

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Chorus.Common.Client;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Commands;
 
@@ -37,8 +38,8 @@ internal sealed class HistoryPrinter(Answer answer, KeyText text)
     // Neighbours often share their time.
     private string TimeOf(PastChange change)
     {
-        if (change.Command.TimeMicros != _time.Micros)
-            _time = (change.Command.TimeMicros, Moment.TextOf(change.Command.TimeMicros));
+        if (change.ClocksMicros != _time.Micros)
+            _time = (change.ClocksMicros, TimeText.Of(change.ClocksMicros));
         return _time.Text;
     }
 

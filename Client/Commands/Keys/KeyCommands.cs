@@ -11,7 +11,7 @@ internal sealed class KeyCommands(CommandContext context)
 {
     private readonly Argument<string> _key = new("KEY") { Description = "text, or hexadecimal with -hex" };
     private readonly FlagOption<Moment?> _at =
-        PastFlags.When("at", $"as it was then (default: now). {PastFlags.Forms}");
+        MomentFlag.Of("at", $"as it was then (default: now). {MomentFlag.Forms}");
 
     public IEnumerable<Command> All() => [Get(), Set(), Delete(), CompareAndSet(), Increment(), List()];
 

@@ -31,10 +31,10 @@ internal sealed class WatchCommand
     private readonly FlagOption<double> _count = Flag.Value(
         "count", "N", "stop after N changes and the rest of their transaction (default: never)",
         ParseCount, double.PositiveInfinity, null);
-    private readonly FlagOption<Moment?> _from = PastFlags.When(
-        "from", $"every change from then on, inclusive (default: new changes only; with -to, all). {PastFlags.Forms}");
-    private readonly FlagOption<Moment?> _to = PastFlags.When(
-        "to", "end with this index, or before this time; 0s is now. Each line then also has the time and the writer");
+    private readonly FlagOption<Moment?> _from = MomentFlag.Of(
+        "from", $"every change from then on, inclusive (default: new changes only; with -to, all). {MomentFlag.Forms}");
+    private readonly FlagOption<Moment?> _to = MomentFlag.Of(
+        "to", "end with this index, or before this time. Each line then also has the time and the writer");
     private readonly FlagOption<FeedCursor?> _cursor = Flag.Value<FeedCursor?>(
         "cursor", "CURSOR",
             "every change after this cursor of an earlier watch, or after 'now'; fails if it is of a different log",
@@ -71,7 +71,7 @@ internal sealed class WatchCommand
                 new("Client watch user/", "every change of a key that begins with user/"),
                 new("Client watch -exact greeting -count 1", "wait for the next change of one key"),
                 new("Client watch user/ -from 1", "all past and future changes"),
-                new("Client watch -exact acct/ann -from 24h -to 0s", "who has changed one key since yesterday"),
+                new("Client watch -exact acct/ann -from 24h -to now", "who has changed one key since yesterday"),
                 new("Client watch '' -time 10 -o json", "all changes for ten seconds, as JSON lines"))
             // With -count a script may wait for changes and ignore the output.
             .Does((parsed, stop) => double.IsFinite(parsed.GetValue(watch._count))
@@ -92,7 +92,7 @@ internal sealed class WatchCommand
         if (parsed.GetValue(_to) is { } to)
             return await PrintPastAsync(parsed, request, to, stop).ConfigureAwait(false);
         if (answer.IsCsv)
-            throw ChorusException.Usage("-o csv needs -to", "For all changes until now, add -to 0s");
+            throw ChorusException.Usage("-o csv needs -to", "For all changes until now, add -to now");
         IReadOnlyList<string> servers = _context.ServersOf(parsed);
         await using ClusterAccess cluster =
             _context.Connect(servers, request.Timeout, completeInline: false, session: true, reads: default, stop);
@@ -108,9 +108,7 @@ internal sealed class WatchCommand
         };
         try
         {
-            ulong from = start?.Time is null
-                ? start?.Index ?? 0
-                : await cluster.Past.FindIndexAsync(request.Prefix, start, stop).ConfigureAwait(false);
+            ulong from = await FindFirstAsync(cluster, request, start, replica, stop).ConfigureAwait(false);
             await run.RunAsync(from, cursor == Now ? null : cursor, stop).ConfigureAwait(false);
             // An empty result must not pass for a quiet log.
             return output.Outage is { } outage && !stop.IsCancellationRequested ? throw outage : ExitCodes.Ok;
@@ -119,6 +117,17 @@ internal sealed class WatchCommand
         {
             return answer.Fail(known);
         }
+    }
+
+    // Returns 0 for now. An index that a replica has reached needs no leader, and neither does its log.
+    private static async Task<ulong> FindFirstAsync(
+        ClusterAccess cluster, WatchRequest request, Moment? from, Status replica, CancellationToken stop)
+    {
+        if (from is null || from == Moment.Now)
+            return 0;
+        return from.Index <= replica.CommitIndex + 1
+            ? from.Index.Value
+            : await cluster.Past.FindIndexAsync(request.Prefix, from, stop).ConfigureAwait(false);
     }
 
     private async Task<int> PrintPastAsync(ParseResult parsed, WatchRequest request, Moment to, CancellationToken stop)

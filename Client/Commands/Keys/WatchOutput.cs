@@ -121,7 +121,7 @@ internal sealed class WatchOutput(Terminal terminal, Answer answer, KeyText text
         long micros = (change.Time - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond;
         json.WriteNumber("index"u8, change.Index);
         json.WriteNumber("term"u8, change.Term);
-        json.WriteString("time"u8, Moment.TextOf(micros));
+        json.WriteString("time"u8, TimeText.Of(micros));
         json.WriteString("operation"u8, NameOf(change));
         text.Add(json, "key", change.Key.Span);
         if (change.Operation == Operation.Increment)

@@ -19,6 +19,8 @@ internal sealed class BucketCopy : IRemoteCopy
     private const int LogPauseMs = 50;
     private const int KeeperPauseMs = 200;
     private const int FinishMs = 5_000;
+    private const long MarkMicros = 60_000_000;
+    private const long MarkRetryMicros = 1_000_000;
     private const long DownloadWarningMicros = 30_000_000;
 
     // Beside the cache and two snapshots, the disk needs room for the next files of the log.
@@ -52,6 +54,8 @@ internal sealed class BucketCopy : IRemoteCopy
     private Pump? _pump;
     private volatile ClusterEntry? _entry;
     private bool _hasMarker;
+    private CompleteMark? _uploadedMark;
+    private long _markAtMicros = long.MinValue;
     private long _warnAtMicros = long.MinValue;
 
     /// <summary>Does nothing yet.</summary>
@@ -211,7 +215,21 @@ internal sealed class BucketCopy : IRemoteCopy
         // Readers of old messages wait until the bucket's log is compared with this one, which needs no write.
         bool hasMore = CompareAndUpload(isLast);
         _probed.RequireWritable();
+        if (!hasMore && (isLast || _clock.MonotonicMicros >= _markAtMicros))
+            UploadCompleteMark();
         return hasMore;
+    }
+
+    // Only the mark of an idle cluster says more than its last record, and only once the bucket has that record.
+    private void UploadCompleteMark()
+    {
+        _markAtMicros = _clock.MonotonicMicros + MarkRetryMicros;
+        if (_log is not { HasOtherHistory: false } || CompleteMark.Read(_source.Directory.Storage) is not { } mark
+            || mark == _uploadedMark || mark.Index.Value != RestorableIndex)
+            return;
+        _history.Stored!.Folder.Put(CompleteMark.Name, mark.Encode());
+        _uploadedMark = mark;
+        _markAtMicros = _clock.MonotonicMicros + MarkMicros;
     }
 
     private bool CompareAndUpload(bool isLast)

@@ -46,17 +46,6 @@ internal sealed class FolderListing
     /// <summary>The keys of the objects that were left out because their length is not that in their key.</summary>
     public List<string> WrongLengths { get; } = [];
 
-    /// <summary>The log objects that hold the records of a range of time, and perhaps others.</summary>
-    public IEnumerable<LogObject> LogBetween(long fromMicros, long untilMicros)
-    {
-        foreach (LogObject records in Log.Where(one => one.TimeMicros >= fromMicros))
-        {
-            yield return records;
-            if (records.TimeMicros >= untilMicros)
-                yield break;
-        }
-    }
-
     /// <summary>Lists the log objects that reach an index, ordered by first index.</summary>
     /// <param name="folder">The cluster's folder.</param>
     /// <param name="index">The index.</param>

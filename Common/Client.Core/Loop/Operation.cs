@@ -245,6 +245,7 @@ internal enum OperationKind
     Status = 4,
     RemoveMember = 5,
     ChangeMembers = 6,
+    AcceptClocks = 7,
     ChangeFaults = 9,
     TransferLeadership = 13,
     ChangeSession = 15,

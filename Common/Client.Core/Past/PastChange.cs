@@ -18,8 +18,8 @@ public sealed class PastChange
     /// <summary>The version of the value that it wrote; null if it wrote none.</summary>
     public KeyVersion? Version => HasValue ? new KeyVersion(Command.Version) : null;
 
-    /// <summary>When the leader accepted it.</summary>
-    public DateTimeOffset Time => Moment.TimeOf(Command.TimeMicros);
+    /// <summary>When the leader accepted it, by the clocks of the voters.</summary>
+    public DateTimeOffset Time => Moment.TimeOf(ClocksMicros);
 
     /// <summary>
     /// One of <c>set</c>, <c>delete</c>, <c>expire</c>, <c>increment</c>, <c>append</c>, <c>prepend</c> and
@@ -59,6 +59,8 @@ public sealed class PastChange
 
     internal ChangedKey Change { get; }
 
+    internal long ClocksMicros => Command.TimeMicros + Command.ClocksAheadMicros;
+
     internal bool HasValue => Change.Operation != KvOperation.Delete && Change.Edit != KvEdit.Touch;
 
     /// <summary>Whether the entry that it leaves is the same whatever was there before.</summary>
@@ -75,7 +77,7 @@ public sealed class PastChange
 
     internal PastException ToUnknownOutcome() => new(
         PastError.OutcomeUnknown,
-        $"the log does not say whether the conditional write at index {Index}, {Moment.TextOf(Command.TimeMicros)}, "
+        $"the log does not say whether the conditional write at index {Index}, {TimeText.Of(ClocksMicros)}, "
             + "took place",
         "Ask for a moment before it or after the next set of that key, or for a range without it");
 }

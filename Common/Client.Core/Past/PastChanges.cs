@@ -21,6 +21,9 @@ internal sealed class PastChanges(PastKeys keys, IEnumerable<PastRange> ranges, 
 {
     private readonly Stream[] _streams = [.. ranges.Select(range => new Stream(range))];
 
+    /// <summary>Improves the failure of one log by what is known of the others.</summary>
+    public Func<PastException, Task<PastException>> Explain { get; init; } = Task.FromResult;
+
     /// <summary>Whether a part of the ranges is left. It may have no changes.</summary>
     public bool HasMore => Array.Exists(_streams, stream => !stream.IsDone);
 
@@ -84,7 +87,14 @@ internal sealed class PastChanges(PastKeys keys, IEnumerable<PastRange> ranges, 
             NewestFirst = isNewestFirst,
             Limit = (uint)limit,
         };
-        stream.Fill(await stream.Log.AskAsync(keys.Bytes, query, cancellation).ConfigureAwait(false));
+        try
+        {
+            stream.Fill(await stream.Log.AskAsync(keys.Bytes, query, cancellation).ConfigureAwait(false));
+        }
+        catch (PastException failure)
+        {
+            throw await Explain(failure).ConfigureAwait(false);
+        }
     }
 
     // Null if a log must be read further before the next command is known.

@@ -1,3 +1,5 @@
+using Chorus.Common.Protocol;
+
 namespace Chorus.Common.Client;
 
 /// <summary>Why a question about the past has no answer.</summary>
@@ -14,6 +16,9 @@ public enum PastError
 
     /// <summary>The moment has not come yet, or is an index although the store is sharded.</summary>
     InvalidMoment,
+
+    /// <summary>The clocks were set around that time, so the log does not say which writes came before it.</summary>
+    UncertainTime,
 }
 
 /// <summary>An answer about the past would not be whole. It never means that a key did not exist.</summary>
@@ -25,8 +30,11 @@ public sealed class PastException : ChorusClientException
     /// <summary>The kind of the failure.</summary>
     public PastError Error { get; }
 
-    /// <summary>With <see cref="PastError.NotKept"/>: where the record begins, if that is known.</summary>
+    /// <summary>With <see cref="PastError.NotKept"/>: the first moment that has an answer, if that is known.</summary>
     public Moment? KeptFrom { get; internal init; }
+
+    /// <summary>With <see cref="PastError.NotKept"/>: whether the log's time was wrong where it now begins.</summary>
+    internal bool BeginsWithWrongTime { get; init; }
 
     internal string Why { get; }
 
@@ -38,6 +46,24 @@ public sealed class PastException : ChorusClientException
         PastError.NotKept => "not_kept",
         PastError.OutcomeUnknown => "outcome_not_logged",
         PastError.Unavailable => "unavailable",
+        PastError.UncertainTime => "time_uncertain",
         _ => "bad_request",
     };
+
+    /// <summary>The refusal of an index that a log has not reached.</summary>
+    internal static PastException IndexAhead(ulong index, ulong end) => new(
+        PastError.InvalidMoment, $"index {index} has not come yet; the log ends at {end}",
+        index >= 1_000_000_000 ? $"If that is a Unix time, write @{index}" : $"Name an index up to {end}");
+
+    /// <summary>The failure for a page with <see cref="PastPage.Types.State.Uncertain"/>.</summary>
+    /// <param name="time">The time that was asked for.</param>
+    /// <param name="page">The page.</param>
+    /// <param name="takesIndex">Whether the question may name an index instead.</param>
+    /// <param name="place">Says which log it is, if there are several.</param>
+    internal static PastException Uncertain(Moment time, PastPage page, bool takesIndex, string place = "") => new(
+        PastError.UncertainTime,
+        $"the clocks were set around {time}, which lies between the indexes {page.AfterIndex} and {page.LastIndex}"
+            + place,
+        $"Name {(takesIndex ? "one of those indexes, or " : "")}a time up to "
+            + $"{TimeText.Of(page.CertainUntilMicros)} or from {TimeText.Of(page.CertainFromMicros)} on");
 }

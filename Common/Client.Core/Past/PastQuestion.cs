@@ -2,24 +2,22 @@ using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Client;
 
-/// <summary>Where a moment lies in one log.</summary>
-/// <param name="Log">The log.</param>
-/// <param name="Index">The last index that counts.</param>
-/// <param name="TimeMicros">The time by which keys have expired.</param>
-internal sealed record PastEnd(PastSources Log, ulong Index, long TimeMicros);
-
 /// <summary>One question about the past: the logs that it concerns, and where it ends in each.</summary>
 /// <param name="servers">The store.</param>
 /// <param name="layout">Its present map; null if it is not sharded. A null group then stands for its one log.</param>
 /// <param name="onlyLog">See <see cref="PastStore.OnlyLog"/>.</param>
 /// <param name="keys">What it is about.</param>
-/// <param name="until">Where it ends; null for now.</param>
+/// <param name="until">Where it ends.</param>
 /// <param name="cancellation">Ends all waits.</param>
 internal sealed class PastQuestion(
-    IPastServers servers, ShardLayout? layout, PastSources? onlyLog, PastKeys keys, Moment? until,
+    IPastServers servers, ShardLayout? layout, PastSources? onlyLog, PastKeys keys, Moment until,
     CancellationToken cancellation)
 {
+    private readonly Dictionary<uint, PastSources> _logs = [];
     private readonly Dictionary<uint, PastEnd> _ends = [];
+
+    /// <summary>Whether it asks for keys as they were, and not for their changes.</summary>
+    public bool NeedsState { get; init; }
 
     public PastKeys Keys => keys;
 
@@ -33,6 +31,9 @@ internal sealed class PastQuestion(
 
     /// <summary>A range whose changes make no difference to the answer; null if none is known.</summary>
     public PastRange? Skipped { get; set; }
+
+    private IEnumerable<ShardGroup?> PresentGroups =>
+        layout?.Map.Move is null ? Slots.Select(OwnerOf).DistinctBy(group => group?.Number) : layout.Present;
 
     /// <summary>Reads the changes in some ranges, the oldest first, without <see cref="Skipped"/>.</summary>
     public PastChanges ChangesIn(IEnumerable<PastRange> ranges) =>
@@ -70,31 +71,53 @@ internal sealed class PastQuestion(
     {
         if (_ends.TryGetValue(group?.Number ?? 0, out PastEnd? known))
             return known;
-        PastSources log =
-            onlyLog ?? await servers.OpenAsync(group, keys.Bytes, until, cancellation).ConfigureAwait(false);
-        if (until?.Index > log.End)
-        {
-            throw new PastException(
-                PastError.InvalidMoment, $"index {until} has not come yet; the log ends at {log.End}",
-                until.Index >= 1_000_000_000 ? "For a Unix time, write @ and its seconds" : "Name an earlier one");
-        }
-        PastEnd end = until is null
-            ? new PastEnd(log, log.End, 0)
-            : await LocateAsync(log, until, until.Index ?? log.End).ConfigureAwait(false);
-        return _ends[group?.Number ?? 0] = end;
+        MomentResolver resolver = await ResolverOfAsync(group).ConfigureAwait(false);
+        return _ends[group?.Number ?? 0] = await resolver.FindEndAsync(until).ConfigureAwait(false);
     }
 
-    /// <summary>Finds a moment in a log, at or before an index.</summary>
-    public async ValueTask<PastEnd> LocateAsync(PastSources log, Moment moment, ulong last)
+    /// <summary>Finds other moments in that log.</summary>
+    public async ValueTask<MomentResolver> ResolverOfAsync(ShardGroup? group)
     {
-        var query = new PastQuery
+        if (!_logs.TryGetValue(group?.Number ?? 0, out PastSources? log))
         {
-            Kind = PastQuery.Types.Kind.Locate,
-            LastIndex = last,
-            BeforeMicros = moment.TimeMicros,
-        };
-        PastPage page = await log.AskAsync(keys.Bytes, query, cancellation).ConfigureAwait(false);
-        return new PastEnd(log, page.Index, Math.Max(page.TimeMicros, moment.TimeMicros));
+            log = onlyLog ?? await servers.OpenAsync(group, keys.Bytes, cancellation).ConfigureAwait(false);
+            _logs[group?.Number ?? 0] = log;
+        }
+        return new MomentResolver(log, cancellation) { Key = keys.Bytes, NeedsState = NeedsState };
+    }
+
+    /// <summary>
+    /// Finds the end in the groups that have its keys, and says whether the map is still the same then. A slot that has
+    /// moved before its group was closed may have writes before the end in a group that this map does not name.
+    /// </summary>
+    public async Task<bool> IsMapFinalAsync()
+    {
+        if (layout is null || until.Time is null)
+            return true;
+        foreach (ShardGroup? group in PresentGroups)
+            await EndOfAsync(group).ConfigureAwait(false);
+        PastStore later = await servers.FindStoreAsync(cancellation).ConfigureAwait(false);
+        return layout.Map.Equals(later.Layout?.Map);
+    }
+
+    /// <summary>Makes a failure name a moment that all groups of the question keep.</summary>
+    public async Task<PastException> WithLatestBeginningAsync(PastException failure)
+    {
+        foreach (ShardGroup? group in PresentGroups)
+        {
+            if (failure.KeptFrom is not { Time: not null } from)
+                break;
+            try
+            {
+                MomentResolver resolver = await ResolverOfAsync(group).ConfigureAwait(false);
+                await resolver.FindEndAsync(from).ConfigureAwait(false);
+            }
+            catch (PastException other)
+            {
+                failure = other.KeptFrom is null ? failure : other;
+            }
+        }
+        return failure;
     }
 
     private PastRange[] WithoutSkipped(PastRange range)
@@ -114,7 +137,8 @@ internal sealed class PastQuestion(
         foreach (ShardGroup group in layout!.Present)
         {
             PastSources log = (await EndOfAsync(group).ConfigureAwait(false)).Log;
-            ulong after = (await LocateAsync(log, from, log.End).ConfigureAwait(false)).Index;
+            MomentResolver resolver = await ResolverOfAsync(group).ConfigureAwait(false);
+            ulong after = await resolver.FindStartAsync(from).ConfigureAwait(false);
             while (after < log.End)
             {
                 var query = new PastQuery { Exact = true, AfterIndex = after, LastIndex = log.End };

@@ -11,30 +11,17 @@ internal sealed class PastReader(IPastServers servers)
     /// <summary>As many changes as fit into the pages of the servers.</summary>
     public const int WholePages = int.MaxValue;
 
+    // A question begins again if the shard map has changed, and fails after so many maps.
+    private const int MapsMax = 20;
+
     /// <summary>The entry of a key at a moment; null if there was none.</summary>
-    public async Task<KvEntry?> GetAsync(byte[] key, Moment at, CancellationToken cancellation)
-    {
-        PastQuestion question = await BeginAsync(new PastKeys(key, IsExact: true), at, cancellation)
-            .ConfigureAwait(false);
-        int slot = ShardSlots.Of(key);
-        PastEnd end = await question.EndOfAsync(question.OwnerOf(slot)).ConfigureAwait(false);
-        if (await FindReplacementAsync(question, end, slot, cancellation).ConfigureAwait(false) is not var (from, next))
-            return (await new PastState(question).ReadAsync().ConfigureAwait(false)).SingleOrDefault();
-        var entries = new PastEntries();
-        entries.Apply(from);
-        PastChanges later = question.ChangesIn([new PastRange(end.Log, next, end.Index)]);
-        while (later.HasMore)
-            (await later.NextAsync(WholePages, true, cancellation).ConfigureAwait(false)).ForEach(entries.Apply);
-        return entries.At(end.TimeMicros).SingleOrDefault();
-    }
+    public Task<KvEntry?> GetAsync(byte[] key, Moment at, CancellationToken cancellation) =>
+        AskAsync(new PastKeys(key, IsExact: true), at, needsState: true, FindEntryAsync, cancellation);
 
     /// <summary>The entries with a prefix at a moment, in the order of their keys. It holds all in memory.</summary>
-    public async Task<List<KvEntry>> ListAsync(byte[] prefix, Moment at, CancellationToken cancellation)
-    {
-        PastQuestion question = await BeginAsync(new PastKeys(prefix, IsExact: false), at, cancellation)
-            .ConfigureAwait(false);
-        return await new PastState(question).ReadAsync().ConfigureAwait(false);
-    }
+    public Task<List<KvEntry>> ListAsync(byte[] prefix, Moment at, CancellationToken cancellation) => AskAsync(
+        new PastKeys(prefix, IsExact: false), at, needsState: true, question => new PastState(question).ReadAsync(),
+        cancellation);
 
     /// <summary>Begins to read a history.</summary>
     /// <param name="keys">Of which keys.</param>
@@ -42,37 +29,37 @@ internal sealed class PastReader(IPastServers servers)
     /// <param name="to">The last index, or the time before which it ends; null: now.</param>
     /// <param name="isNewestFirst">The order.</param>
     /// <param name="cancellation">Ends the wait.</param>
-    public async Task<PastChanges> OpenAsync(
-        PastKeys keys, Moment? from, Moment? to, bool isNewestFirst, CancellationToken cancellation)
-    {
-        if (from?.Index > to?.Index || from?.Time > to?.Time)
-            throw new PastException(PastError.InvalidMoment, $"the range begins at {from}, after its end", "Swap them");
-        await AwaitAsync(from, cancellation).ConfigureAwait(false);
-        PastQuestion question = await BeginAsync(keys, to, cancellation).ConfigureAwait(false);
-        question.Check(from);
-        List<PastRange> ranges = [];
-        foreach (ShardGroup? group in await question.FindGroupsAsync(from).ConfigureAwait(false))
+    public Task<PastChanges> OpenAsync(
+        PastKeys keys, Moment? from, Moment? to, bool isNewestFirst, CancellationToken cancellation) =>
+        AskAsync(keys, to ?? Moment.Now, needsState: false, async question =>
         {
-            PastEnd end = await question.EndOfAsync(group).ConfigureAwait(false);
-            ulong after = from?.Index - 1 ?? group?.JoinIndex ?? 0;
-            if (from?.Time is not null)
-                after = (await question.LocateAsync(end.Log, from, end.Index).ConfigureAwait(false)).Index;
-            ranges.Add(new PastRange(end.Log, after, end.Index));
-        }
-        return new PastChanges(keys, ranges, isNewestFirst);
-    }
+            Moment.CheckOrder(from, to);
+            question.Check(from);
+            List<PastRange> ranges = [];
+            foreach (ShardGroup? group in await question.FindGroupsAsync(from).ConfigureAwait(false))
+            {
+                PastEnd end = await question.EndOfAsync(group).ConfigureAwait(false);
+                MomentResolver resolver = await question.ResolverOfAsync(group).ConfigureAwait(false);
+                ulong after =
+                    from is null ? group?.JoinIndex ?? 0 : await resolver.FindStartAsync(from).ConfigureAwait(false);
+                ranges.Add(new PastRange(end.Log, Math.Min(after, end.Index), end.Index));
+            }
+            return new PastChanges(keys, ranges, isNewestFirst) { Explain = question.WithLatestBeginningAsync };
+        }, cancellation);
 
-    /// <summary>The index of the first write at or after a time, for a watch of a prefix.</summary>
-    public async Task<ulong> FindIndexAsync(byte[] prefix, Moment time, CancellationToken cancellation)
-    {
-        PastQuestion question = await BeginAsync(new PastKeys(prefix, IsExact: false), time, cancellation)
-            .ConfigureAwait(false);
-        return question.Home is null
-            ? (await question.EndOfAsync(null).ConfigureAwait(false)).Index + 1
-            : throw new PastException(
-                PastError.InvalidMoment, "a watch of a sharded store can begin at a time only if it also ends",
-                "Add -to, or continue with -cursor");
-    }
+    /// <summary>The index of the first write at or after a moment, for a watch of a prefix.</summary>
+    public Task<ulong> FindIndexAsync(byte[] prefix, Moment from, CancellationToken cancellation) =>
+        AskAsync(new PastKeys(prefix, IsExact: false), Moment.Now, needsState: false, async question =>
+        {
+            if (question.Home is not null)
+            {
+                throw new PastException(
+                    PastError.InvalidMoment, "a watch of a sharded store can begin in the past only if it also ends",
+                    "Name a time, and add -to; or continue with -cursor");
+            }
+            MomentResolver resolver = await question.ResolverOfAsync(null).ConfigureAwait(false);
+            return await resolver.FindStartAsync(from).ConfigureAwait(false) + 1;
+        }, cancellation);
 
     /// <summary>Continues a history at its <see cref="PastChanges.Cursor"/>.</summary>
     public async Task<PastChanges> ResumeAsync(PastKeys keys, string cursor, CancellationToken cancellation)
@@ -84,9 +71,7 @@ internal sealed class PastReader(IPastServers servers)
         foreach ((Guid cluster, (ulong after, ulong last)) in left.Where(one => one.Value.After < one.Value.Last))
         {
             ShardGroup? group = layout?.Map.Groups.FirstOrDefault(one => new Guid(one.ClusterId.Span) == cluster);
-            PastSources log = only
-                ?? await servers.OpenAsync(group, keys.Bytes, Moment.FromIndex(last), cancellation)
-                    .ConfigureAwait(false);
+            PastSources log = only ?? await servers.OpenAsync(group, keys.Bytes, cancellation).ConfigureAwait(false);
             if (log.ClusterId != cluster)
             {
                 throw new PastException(
@@ -95,6 +80,21 @@ internal sealed class PastReader(IPastServers servers)
             ranges.Add(new PastRange(log, after, last));
         }
         return new PastChanges(keys, ranges, isNewestFirst);
+    }
+
+    private static async Task<KvEntry?> FindEntryAsync(PastQuestion question)
+    {
+        CancellationToken cancellation = question.Cancellation;
+        int slot = ShardSlots.Of(question.Keys.Bytes);
+        PastEnd end = await question.EndOfAsync(question.OwnerOf(slot)).ConfigureAwait(false);
+        if (await FindReplacementAsync(question, end, slot, cancellation).ConfigureAwait(false) is not var (from, next))
+            return (await new PastState(question).ReadAsync().ConfigureAwait(false)).SingleOrDefault();
+        var entries = new PastEntries();
+        entries.Apply(from);
+        PastChanges later = question.ChangesIn([new PastRange(end.Log, next, end.Index)]);
+        while (later.HasMore)
+            (await later.NextAsync(WholePages, true, cancellation).ConfigureAwait(false)).ForEach(entries.Apply);
+        return entries.At(end.TimeMicros).SingleOrDefault();
     }
 
     // Reads backward to the last change that replaces the whole entry. Returns it with the index after which later
@@ -157,15 +157,28 @@ internal sealed class PastReader(IPastServers servers)
     private static PastChanges Backward(PastKeys keys, PastSources log, ulong last) =>
         new(keys, [new PastRange(log, 0, last)], isNewestFirst: true);
 
-    private async Task<PastQuestion> BeginAsync(PastKeys keys, Moment? until, CancellationToken cancellation)
+    private async Task<T> AskAsync<T>(
+        PastKeys keys, Moment until, bool needsState, Func<PastQuestion, Task<T>> answer,
+        CancellationToken cancellation)
     {
-        await AwaitAsync(until, cancellation).ConfigureAwait(false);
-        (ShardLayout? layout, PastSources? only) = await servers.FindStoreAsync(cancellation).ConfigureAwait(false);
-        var question = new PastQuestion(servers, layout, only, keys, until, cancellation);
-        question.Check(until);
-        return question;
+        for (int attempt = 1; attempt <= MapsMax; attempt++)
+        {
+            (ShardLayout? layout, PastSources? only) = await servers.FindStoreAsync(cancellation).ConfigureAwait(false);
+            var question = new PastQuestion(servers, layout, only, keys, until, cancellation)
+            {
+                NeedsState = needsState,
+            };
+            question.Check(until);
+            try
+            {
+                if (await question.IsMapFinalAsync().ConfigureAwait(false))
+                    return await answer(question).ConfigureAwait(false);
+            }
+            catch (PastException failure) when (failure.KeptFrom?.Time is not null)
+            {
+                throw await question.WithLatestBeginningAsync(failure).ConfigureAwait(false);
+            }
+        }
+        throw new PastException(PastError.Unavailable, "slots keep moving between the groups", "Try again later");
     }
-
-    private Task AwaitAsync(Moment? moment, CancellationToken cancellation) =>
-        moment?.AwaitAsync(servers.Time, cancellation) ?? Task.CompletedTask;
 }

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Text;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
 
@@ -13,6 +14,9 @@ internal sealed class PastServers(ICommandClient client) : IPastServers
     private const long AttemptMs = 2_000;
     private const long RefreshMs = 10_000;
 
+    // The leader holds a question about a time that is at most so far ahead.
+    private const long AheadMsMax = 5_000;
+
     private static readonly TimeSpan PatienceMax = TimeSpan.FromMinutes(1);
 
     // Null for a client that cannot choose its server.
@@ -23,7 +27,9 @@ internal sealed class PastServers(ICommandClient client) : IPastServers
     // A silent Logger is asked last until then, so that it does not delay each question.
     private readonly ConcurrentDictionary<string, long> _silentUntilMs = [];
 
-    public TimeProvider Time => _context.Time;
+    private TimeProvider Time => _context.Time;
+
+    private TimeSpan Patience => _context.Timeout < TimeSpan.Zero ? PatienceMax : _context.Timeout;
 
     public async ValueTask<PastStore> FindStoreAsync(CancellationToken cancellation)
     {
@@ -31,7 +37,7 @@ internal sealed class PastServers(ICommandClient client) : IPastServers
         if (IsOfDiskStorage(report))
             return default;
         if (StateOf(report) is not { } state || ShardLayout.Parse(state.Map) is not { } copy)
-            return new PastStore(null, await OpenAtAsync(null, report.Index, cancellation).ConfigureAwait(false));
+            return new PastStore(null, await OpenAtAsync(null, [], report.Index, cancellation).ConfigureAwait(false));
         if (state.ClusterId == copy.Home.ClusterId)
             return new PastStore(copy);
         // Only the home's map is sure to have every move.
@@ -39,11 +45,77 @@ internal sealed class PastServers(ICommandClient client) : IPastServers
         return new PastStore(ShardLayout.Parse(StateOf(report)!.Map));
     }
 
-    public async ValueTask<PastSources> OpenAsync(
-        ShardGroup? group, byte[] key, Moment? until, CancellationToken cancellation)
+    public async ValueTask<PastSources> OpenAsync(ShardGroup? group, byte[] key, CancellationToken cancellation)
     {
         ulong end = await FindEndAsync(group, key, cancellation).ConfigureAwait(false);
-        return await OpenAtAsync(group, end, cancellation).ConfigureAwait(false);
+        return await OpenAtAsync(group, key, end, cancellation).ConfigureAwait(false);
+    }
+
+    /// <summary>Finds a time or now among the messages of a topic.</summary>
+    /// <remarks>
+    /// A reader of messages needs no Logger. So the replica is asked first, and a silent Logger is not waited for.
+    /// </remarks>
+    public async ValueTask<MessageCut> FindCutAsync(string topic, Moment moment, CancellationToken cancellation)
+    {
+        byte[] name = Encoding.UTF8.GetBytes(topic);
+        // This teaches the client the topic's group.
+        await new TopicRequests(client).PollAsync(topic, cancellation).ConfigureAwait(false);
+        ShardGroup? group = _routed?.Router.Routes[ShardSlots.Of(name)]?.Group;
+        ulong end = await FindEndAsync(group, name, cancellation).ConfigureAwait(false);
+        ValueTask<MessageCut> FindAtAsync(PastSource source, Guid clusterId, TimeSpan patience) =>
+            new MomentResolver(LogOf(group, name, end, [source], clusterId, patience), cancellation) { Key = name }
+                .FindCutAsync(moment);
+
+        PastException notKept;
+        try
+        {
+            return await FindAtAsync(ReplicaOf(group), Guid.Empty, Patience).ConfigureAwait(false);
+        }
+        catch (PastException error) when (error.Error == PastError.NotKept)
+        {
+            notKept = error;
+        }
+        if (_routed?.Groups.ClientOf(group) is not { } own)
+            return MomentResolver.CutBeforeLog(moment, notKept);
+        Members members = await FindMembersAsync(own, group, cancellation).ConfigureAwait(false);
+        foreach (string address in members.Loggers.Where(address => !IsSilent(address)))
+        {
+            try
+            {
+                return await FindAtAsync(LoggerAt(own, address), members.ClusterId, default).ConfigureAwait(false);
+            }
+            catch (ChorusClientException error) when (error is not PastException { Error: PastError.UncertainTime })
+            {
+                // A record that begins earlier knows better whether the time was right.
+                if (error is PastException { KeptFrom.Time: { } from } earlier && from < notKept.KeptFrom!.Time)
+                    notKept = earlier;
+            }
+        }
+        return MomentResolver.CutBeforeLog(moment, notKept);
+    }
+
+    /// <summary>An <see cref="EndQuestion"/> for a group; null is the cluster of the client.</summary>
+    /// <param name="group">The group.</param>
+    /// <param name="key">A key or prefix that the caller may read.</param>
+    /// <param name="closesMicros">A time that the log must have reached; 0 for none.</param>
+    /// <param name="cancellation">Ends the wait.</param>
+    public async ValueTask<ClientResult> AskEndAsync(
+        ShardGroup? group, byte[] key, long closesMicros, CancellationToken cancellation)
+    {
+        var call = new ShardCall(ReadMode.Index, null, cancellation);
+        long deadlineMs = Time.NowMs() + (long)Patience.TotalMilliseconds + AheadMsMax;
+        ShardCall first = closesMicros == 0 ? call : new ShardCall(ReadMode.Log, deadlineMs, cancellation);
+        ClientResult result =
+            await ReadAsync(group, ShardCommand.ReportAfter(closesMicros), first).ConfigureAwait(false);
+        if (IsOfDiskStorage(result))
+        {
+            // DiskStorage takes only numbers as keys.
+            byte[] number = key.Length > 0 ? key : "0"u8.ToArray();
+            byte[] get = KvClient.Encode(KvCommand.Types.Operation.Get, number, default);
+            result = await ReadAsync(group, get, call).ConfigureAwait(false);
+        }
+        cancellation.ThrowIfCancellationRequested();
+        return result.IsAnswer ? result with { Code = Code.Ok } : result;
     }
 
     // DiskStorage knows no shards.
@@ -52,9 +124,9 @@ internal sealed class PastServers(ICommandClient client) : IPastServers
     private static ShardState? StateOf(in ClientResult report) =>
         ShardReport.Parser.ParseFrom(report.EnsureAnswered().Payload.Span).State;
 
-    private async ValueTask<PastSources> OpenAtAsync(ShardGroup? group, ulong end, CancellationToken cancellation)
+    private async ValueTask<PastSources> OpenAtAsync(
+        ShardGroup? group, byte[] key, ulong end, CancellationToken cancellation)
     {
-        var replica = new PastSource("the replica", (query, stop) => ReadAsync(group, query, ReadMode.Stale, stop));
         ChorusClient? own = _routed?.Groups.ClientOf(group);
         Members members = own is null
             ? new Members(Guid.Empty, [], 0)
@@ -62,15 +134,23 @@ internal sealed class PastServers(ICommandClient client) : IPastServers
         PastSource[] sources =
         [
             .. members.Loggers.Where(address => !IsSilent(address)).Select(address => LoggerAt(own!, address)),
-            replica,
+            ReplicaOf(group),
             .. members.Loggers.Where(IsSilent).Select(address => LoggerAt(own!, address)),
         ];
-        return new PastSources(members.ClusterId, end, sources, Time)
+        return LogOf(group, key, end, sources, members.ClusterId, Patience);
+    }
+
+    private PastSources LogOf(
+        ShardGroup? group, byte[] key, ulong end, PastSource[] sources, Guid clusterId, TimeSpan patience) =>
+        new(clusterId, end, sources, Time)
         {
             Group = group,
-            Patience = _context.Timeout < TimeSpan.Zero ? PatienceMax : _context.Timeout,
+            Patience = patience,
+            AskEnd = (closesMicros, stop) => AskEndAsync(group, key, closesMicros, stop),
         };
-    }
+
+    private PastSource ReplicaOf(ShardGroup? group) =>
+        new("the replica", (query, stop) => ReadAsync(group, query, new ShardCall(ReadMode.Stale, null, stop)));
 
     private bool IsSilent(string logger) => _silentUntilMs.TryGetValue(logger, out long until) && Time.NowMs() < until;
 
@@ -89,30 +169,20 @@ internal sealed class PastServers(ICommandClient client) : IPastServers
         });
     }
 
-    private ValueTask<ClientResult> ReadAsync(
-        ShardGroup? group, byte[] query, ReadMode reads, CancellationToken cancellation) =>
-        _routed?.Groups.ReadAsync(group, query, new ShardCall(reads, null, cancellation))
-        ?? client.ReadAsync(query, cancellation);
+    private ValueTask<ClientResult> ReadAsync(ShardGroup? group, byte[] query, ShardCall call) =>
+        _routed?.Groups.ReadAsync(group, query, call) ?? client.ReadAsync(query, call.Cancellation);
 
     private async ValueTask<ClientResult> ReportAsync(ShardGroup? group, CancellationToken cancellation)
     {
-        ClientResult report =
-            await ReadAsync(group, ShardCommand.Report(), ReadMode.Index, cancellation).ConfigureAwait(false);
+        var call = new ShardCall(ReadMode.Index, null, cancellation);
+        ClientResult report = await ReadAsync(group, ShardCommand.Report(), call).ConfigureAwait(false);
         cancellation.ThrowIfCancellationRequested();
         return report;
     }
 
     private async ValueTask<ulong> FindEndAsync(ShardGroup? group, byte[] key, CancellationToken cancellation)
     {
-        ClientResult result = await ReportAsync(group, cancellation).ConfigureAwait(false);
-        if (IsOfDiskStorage(result))
-        {
-            // DiskStorage takes only numbers as keys.
-            byte[] number = key.Length > 0 ? key : "0"u8.ToArray();
-            byte[] get = KvClient.Encode(KvCommand.Types.Operation.Get, number, default);
-            result = await ReadAsync(group, get, ReadMode.Index, cancellation).ConfigureAwait(false);
-        }
-        cancellation.ThrowIfCancellationRequested();
+        ClientResult result = await AskEndAsync(group, key, 0, cancellation).ConfigureAwait(false);
         if (group is { Gone: true } && !result.IsAnswer)
         {
             throw new PastException(

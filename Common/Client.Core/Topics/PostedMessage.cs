@@ -34,13 +34,16 @@ internal readonly record struct PostedMessage(TopicMessage Message, int? Partiti
     /// <param name="json">An object.</param>
     /// <param name="isHex">Whether <c>key</c> and <c>value</c> are hexadecimal.</param>
     /// <param name="namesTopic">Whether the caller reads its field <c>topic</c>, and those of a timer.</param>
+    /// <param name="times">Reads its time; null for that of a request.</param>
     /// <exception cref="JsonFieldException">It is not a message.</exception>
-    public static PostedMessage Read(JsonElement json, bool isHex = false, bool namesTopic = false)
+    public static PostedMessage Read(
+        JsonElement json, bool isHex = false, bool namesTopic = false, MomentText? times = null)
     {
         var fields = new JsonFields(json, namesTopic ? [.. Fields, .. TimerFields.Names] : Fields);
         var message = new TopicMessage
         {
-            TimeMs = fields.Integer("producer_time_ms", -TimeMsMax, TimeMsMax) ?? TimeOf(fields.Text("time")),
+            TimeMs = fields.Integer("producer_time_ms", -TimeMsMax, TimeMsMax)
+                ?? TimeOf(fields.Text("time"), times ?? MomentText.Sent),
             Headers = { HeadersOf(fields["header_list"] ?? fields["headers"], fields["repeated_headers"]) },
         };
         if (fields["offset"] is not null && fields["header_list"] is null
@@ -88,10 +91,17 @@ internal readonly record struct PostedMessage(TopicMessage Message, int? Partiti
         }
     }
 
-    private static long TimeOf(string? text) => text is null
-        ? 0
-        : TimeText.Time(text)?.ToUnixTimeMilliseconds()
-            ?? throw JsonFields.Invalid("time must be like 2030-01-31T12:00:00Z");
+    private static long TimeOf(string? text, MomentText times)
+    {
+        try
+        {
+            return text is null ? 0 : times.Date("time", text).ToUnixTimeMilliseconds();
+        }
+        catch (PastException error)
+        {
+            throw JsonFields.Invalid(error.Message);
+        }
+    }
 
     private static IEnumerable<TopicHeader> HeadersOf(JsonElement? json, JsonElement? repeated) => json switch
     {

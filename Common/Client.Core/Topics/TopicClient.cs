@@ -295,6 +295,7 @@ public sealed class TopicClient
         if (to.LastCount is not null)
             throw new ArgumentException("TopicPosition.Last is only for reading. Name an offset or a time");
         var reading = new TopicReading(Requests, Name, new ReadOptions { StopAtEnd = true });
+        to = await reading.ResolveAsync(to, cancellation).ConfigureAwait(false);
         TopicInfo topic = await reading.FindAsync(mayWait: false, cancellation).ConfigureAwait(false);
         bool reachesLoggers = step.Kind == Kind.Reset && to.IsBeginning && !topic.Compacted
             && topic.Partitions.Any(range => range.First > 0)

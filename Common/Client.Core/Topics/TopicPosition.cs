@@ -17,7 +17,10 @@ public sealed record TopicPosition
 
     internal long? Offset { get; private init; }
 
-    internal long NotBeforeMicros { get; private init; }
+    /// <summary>The time that the caller has named, until <see cref="TopicReading"/> converts it.</summary>
+    internal Moment? Since { get; init; }
+
+    internal long NotBeforeMicros { get; init; }
 
     internal ulong TopicId { get; private init; }
 
@@ -50,12 +53,12 @@ public sealed record TopicPosition
         ? throw new ArgumentOutOfRangeException(nameof(offsets), "an offset must not be negative")
         : new TopicPosition { TopicId = topicId, Offsets = [.. offsets] };
 
-    /// <summary>The oldest message that is kept and was published at or after a time, by the log's clock.</summary>
-    public static TopicPosition At(DateTimeOffset time) => new()
-    {
-        IsBeginning = true,
-        NotBeforeMicros = Math.Max(0, (time - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond),
-    };
+    /// <summary>The oldest message that is kept and was published at or after a time.</summary>
+    /// <remarks>A call with a time that has not come throws a <see cref="PastException"/>.</remarks>
+    public static TopicPosition At(DateTimeOffset time) => At(Moment.FromDateTimeOffset(time));
+
+    internal static TopicPosition At(Moment time) =>
+        time == Moment.Now ? End : new TopicPosition { IsBeginning = true, Since = time };
 }
 
 /// <summary>What a reader or consumer does when messages cannot be delivered.</summary>

@@ -48,6 +48,16 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
         }
     }
 
+    /// <summary>Converts a time to that of the log. Only a later description has all messages before it.</summary>
+    public async ValueTask<TopicPosition> ResolveAsync(TopicPosition position, CancellationToken cancellation)
+    {
+        if (position.Since is not { } time)
+            return position;
+        MessageCut cut = await PersistAsync(() => requests.Past.FindCutAsync(name, time, cancellation), cancellation)
+            .ConfigureAwait(false);
+        return position with { Since = null, NotBeforeMicros = cut.LogMicros };
+    }
+
     /// <summary>Whether the replicas run with <c>-history</c>; true if unknown, so that nothing is skipped.</summary>
     public async ValueTask<bool> HasHistoryAsync(CancellationToken cancellation) =>
         await _sources.LoggersAsync(cancellation).ConfigureAwait(false) is null || _sources.ExpectsLogger;
@@ -103,13 +113,15 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
     {
         if (options is ReadOptions { IsHistoryOptional: true } && from.LastCount is null)
             throw new ArgumentException("IsHistoryOptional needs TopicPosition.Last", nameof(from));
+        long untilMicros = long.MaxValue;
         if (To is { } to)
         {
             if (from == TopicPosition.End || from.LastCount is not null)
                 throw new ArgumentException("To needs the beginning, a time or an offset", nameof(from));
-            await to.AwaitAsync(requests.Time, cancellation).ConfigureAwait(false);
+            Moment.CheckOrder(from.Since, to);
+            untilMicros = (await requests.Past.FindCutAsync(name, to, cancellation).ConfigureAwait(false)).LogMicros;
         }
-        long untilMicros = To?.TimeMicros ?? long.MaxValue;
+        from = await ResolveAsync(from, cancellation).ConfigureAwait(false);
         TopicInfo topic =
             await FindAsync(!StopsAtEnd && from.Offsets is null, cancellation).ConfigureAwait(false);
         PartitionReader[]? readers = null;
@@ -196,6 +208,7 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
             }
             catch (ChorusClientException error) when (WaitsAtStart
                 && error is WriteOutcomeUnknownException or TopicException { Error: TopicError.Unavailable }
+                    or PastException { Error: PastError.Unavailable }
                     or ClientException { Result.Code: not (Code.BadRequest or Code.Refused or Code.TooLarge) })
             {
                 if (requests.Time.NowMs() < reportMs)

@@ -27,6 +27,9 @@ internal sealed class TopicRequests(ICommandClient client)
     /// <summary>The time that one operation may take.</summary>
     public TimeSpan Timeout => Context.Timeout > TimeSpan.Zero ? Context.Timeout : TimeSpan.FromSeconds(5);
 
+    /// <summary>Finds moments among the messages.</summary>
+    public PastServers Past => field ??= new PastServers(client);
+
     /// <summary>Sends a step. The reply may be a failure.</summary>
     public async ValueTask<TopicReply> TryAsync(TopicStep step, CancellationToken cancellation) =>
         await KafkaGroupCheck.RunAsync(client, step, cancellation).ConfigureAwait(false)

@@ -33,6 +33,9 @@ internal sealed class BackupRun(BackupOptions options, CancellationToken stop)
 
     // The index that the backup must reach; null if no leader has confirmed one.
     private LogIndex? _confirmedEnd;
+
+    // By the leader's clock, when it had that index; 0 if it does not say.
+    private long _confirmedMicros;
     private bool _usesKeys;
 
     /// <summary>Backs up.</summary>
@@ -102,7 +105,8 @@ internal sealed class BackupRun(BackupOptions options, CancellationToken stop)
                 ? [.. options.Servers.Select(server => server.ToString())]
                 : sources.ClientAddresses,
             sources.ClusterId);
-        _confirmedEnd ??= LeaderConfirmation.Find(Ask, stop);
+        if (_confirmedEnd is null && LeaderConfirmation.Find(Ask, stop) is { } confirmed)
+            (_confirmedEnd, _confirmedMicros) = (confirmed.Index, confirmed.TimeMicros);
         var digests = new ReplicaDigests(Ask);
         Comparison comparison = digests.Choose(LogIndex.Max(sources.Limit, _confirmedEnd ?? default), null, stop);
         string stateBase = digests.StateBase ?? sources.StateBase;
@@ -119,6 +123,11 @@ internal sealed class BackupRun(BackupOptions options, CancellationToken stop)
             };
         }
         ReplayedState state = StateReplay.Run(options.Directory, null, withUncommitted: false, options.IsCustom, stop);
+        if (state.Last.Index >= _confirmedEnd && _confirmedMicros > 0)
+        {
+            using NodeDirectory directory = OpenDirectory(sources.ClusterId);
+            new CompleteMark(_confirmedEnd.Value, _confirmedMicros).Store(directory.Storage);
+        }
         return new BackupResult
         {
             ClusterId = sources.ClusterId,

@@ -17,10 +17,10 @@ internal static class LeaderConfirmation
     private const int ElectionsToOutlast = 3;
     private const int PauseMs = 20;
 
-    /// <summary>The index, which is committed; null if no leader confirms one.</summary>
+    /// <summary>The index, which is committed, and when the log ended there; null if no leader confirms one.</summary>
     /// <param name="ask">Asks all replicas at once; those that do not answer are left out.</param>
     /// <param name="stop">Ends the wait.</param>
-    public static LogIndex? Find(Func<IReadOnlyList<Status>> ask, CancellationToken stop)
+    public static CompleteMark? Find(Func<IReadOnlyList<Status>> ask, CancellationToken stop)
     {
         long deadlineMs = Environment.TickCount64 + PatienceMs;
         (Status Leader, long OutlastedAtMs)? first = null;
@@ -39,7 +39,7 @@ internal static class LeaderConfirmation
                 ulong end = first.Value.Leader.LastIndex;
                 bool hasOutlasted = askedAtMs > first.Value.OutlastedAtMs;
                 if (leader.CommitIndex >= end && (hasOutlasted || HasMajority(leader, answers)))
-                    return new LogIndex(end);
+                    return new CompleteMark(new LogIndex(end), first.Value.Leader.ClocksMicros);
                 if (!hasOutlasted)
                     deadlineMs = Math.Max(deadlineMs, Environment.TickCount64 + PatienceMs);
             }

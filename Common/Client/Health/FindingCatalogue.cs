@@ -44,6 +44,12 @@ internal static class FindingCatalogue
         ReadyCheck = ReadyChecks.Writes,
     });
 
+    public static readonly FindingKind ClocksUnconfirmed = Add(new(
+        "clocks_unconfirmed", Severity.Critical, FindingSource.Server,
+        "Publishes are refused: the clocks are far ahead of the log.",
+        "The clocks of a majority are over an hour ahead of the time in the log. The cluster does not follow them by "
+            + "itself, because keys would expire or timers fire, or because the step exceeds 30 days."));
+
     public static readonly FindingKind LeaderStalled = Add(new(
         "leader_stalled", Severity.Critical, FindingSource.Server, "Writes are blocked: the leader is stalled.",
         "The disk of the leader hangs, or the leader has not applied committed writes for 5 seconds."));

@@ -7,7 +7,7 @@ namespace Chorus.Common.Overview;
 /// <summary>Collects the findings of a cluster's servers, and adds what only a comparison shows.</summary>
 internal static class ClusterFindings
 {
-    // -trust-clock leaves a smaller lag alone.
+    // accept-clocks leaves a smaller lag alone.
     private const long TrustedLagMsMin = 60_000;
 
     private const string RemoveCure = "Start it again. If it will not return, remove it: Client members remove";
@@ -204,18 +204,7 @@ internal static class ClusterFindings
             $"the time in the log is {ShardClocks.Lead(ms)} the clocks of its members",
             "Check their clocks first. If they are right, one was wrong earlier or the machines paused for days, "
                 + $"and the log corrects itself in {ShardClocks.CatchUpTime(ms)}. Until then, expiry times are shifted"
-                + (ms < -TrustedLagMsMin ? $", and timers can be late. {TrustAdvice(status)}" : ""));
-    }
-
-    private static string TrustAdvice(ClusterStatus status)
-    {
-        const string Advice = "To catch up at once, restart each voter once with -trust-clock. That deletes";
-        ServerDetails? details = status.Leader is { } leader
-            ? FindingCodec.DecodeDetails(leader.Status!.Details)
-            : null;
-        return details is { HasKeysExpiringInLag: true }
-            ? $"{Advice} {FindingText.Keys(details.KeysExpiringInLag)} whose time is then over, and no message"
-            : $"{Advice} the keys whose time is then over, and no message";
+                + (ms < -TrustedLagMsMin ? ", and timers can be late. Client accept-clocks catches up at once" : ""));
     }
 
     // A replica counts stalls and losses only since its own start, so one that has just restarted must not hide them.

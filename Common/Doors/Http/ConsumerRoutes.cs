@@ -83,6 +83,8 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         Kind? ordering = OrderingOf(fields);
         if (ordering is not null && (to is not null || partition is not null))
             throw JsonFields.Invalid("an order must be the only field; move the offsets with a request of their own");
+        if (to is not null)
+            to = await to.ResolveAsync(pages, name, context.RequestAborted).ConfigureAwait(false);
         TopicInfo topic = await TopicRoutes.FindAsync(requests, name, context.RequestAborted).ConfigureAwait(false);
         ConsumerInfo? stored = topic.Consumers.FirstOrDefault(one => one.Name == consumer);
         var conditions = TopicConditions.Of(context, takesTag: from is null && to is not null);

@@ -17,14 +17,14 @@ internal sealed class OffsetRoutes(TopicRequests requests, ITopicPages pages, Bo
     public static TopicPlace? PlaceOf(JsonFields fields, string name) => fields[name] switch
     {
         null => null,
-        { ValueKind: JsonValueKind.Number } number => TopicPlace.Parse(number.GetRawText()),
-        _ => TopicPlace.Parse(fields.Text(name)!),
+        { ValueKind: JsonValueKind.Number } number => TopicPlace.Parse(number.GetRawText(), name),
+        _ => TopicPlace.Parse(fields.Text(name)!, name),
     };
 
     public async Task FindAsync(HttpContext context)
     {
         string name = TopicRequest.TopicOf(context);
-        var place = TopicPlace.Parse(context.Request.Query["at"].FirstOrDefault() ?? "end");
+        var place = TopicPlace.Parse(context.Request.Query["at"].FirstOrDefault() ?? "end", "at");
         TopicCursor cursor =
             await FindAsync(context, name, place, TopicRequest.PartitionOf(context)).ConfigureAwait(false);
         await TopicRoutes.RespondAsync(context, budget, Describe(cursor)).ConfigureAwait(false);
@@ -66,6 +66,7 @@ internal sealed class OffsetRoutes(TopicRequests requests, ITopicPages pages, Bo
 
     private async Task<TopicCursor> FindAsync(HttpContext context, string name, TopicPlace place, int? partition)
     {
+        place = await place.ResolveAsync(pages, name, context.RequestAborted).ConfigureAwait(false);
         TopicInfo topic = await requests.FindAsync(name, false, context.RequestAborted).ConfigureAwait(false)
             ?? throw TopicProblems.NoTopic(name);
         TopicConditions.Of(context).CheckId(topic.Id);

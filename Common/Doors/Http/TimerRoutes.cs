@@ -15,7 +15,7 @@ internal sealed class TimerRoutes(TopicRequests requests, BodyBudget budget)
     /// <summary>The parameters of a publish that make it a timer.</summary>
     public static TimerFields FieldsOf(HttpContext context)
     {
-        var fields = new TimerFields(name => context.Request.Query[name].FirstOrDefault());
+        var fields = new TimerFields(name => context.Request.Query[name].FirstOrDefault(), MomentText.Sent);
         if (fields.AreGiven && context.Request.IsOn("batch"))
             throw new ProblemException(Problem.BadRequest("a timer has one message", "Send a request for each"));
         if (fields.AreGiven && context.Request.Headers.ContainsKey(InputGate.IdempotencyHeader))

@@ -22,6 +22,10 @@ internal static class ShardCommand
     public static byte[] Report(bool withSlots = false, bool withTopics = false) =>
         Encode(Operation.ShardReport, new ShardQuery { WithSlots = withSlots, WithTopics = withTopics });
 
+    /// <summary>Encodes the same query with <see cref="ShardQuery.ClosesMicros"/>.</summary>
+    public static byte[] ReportAfter(long timeMicros) =>
+        Encode(Operation.ShardReport, new ShardQuery { ClosesMicros = timeMicros });
+
     /// <summary>Encodes a group's query for a report that has a map only if that is of a later generation.</summary>
     public static byte[] Check(ShardGroup caller, ulong generation) =>
         Encode(Operation.ShardReport, new ShardQuery { Caller = caller, Generation = generation });

@@ -116,6 +116,13 @@ internal static class ReplicaFindings
                 $"writes are refused: {cause}",
                 "Make room on the disk, or enlarge it; writes resume without a restart");
         }
+        if (FindingCodec.DecodeDetails(status.Details) is { HasRefusingLagMs: true } details)
+        {
+            yield return FindingCatalogue.ClocksUnconfirmed.Of(
+                $"the voters' clocks are {Plural.Grouped((long)details.RefusingLagMs / 3_600_000, "hour")} ahead of "
+                    + "the time in the log, so publishes, new timers and keys that have expired by them are refused",
+                "If the clocks are wrong, correct them. If they are right, run Client accept-clocks");
+        }
         if (status.CommitsHang)
         {
             yield return FindingCatalogue.CommitsHang.Of(

@@ -459,7 +459,6 @@ internal sealed class ReplicaHost(
         Bootstrap = bootstrap,
         GivenPeers = options.Peers.ToDictionary(peer => peer.Id, peer => peer.Address.ToString()),
         IsRestored = options.Restored && !_hasStarted,
-        TrustsClock = options.TrustClock && !_hasStarted,
         Raft = options.Raft,
         Snapshots = options.Snapshots,
         ApplyBytesPerRound = options.ApplyBytesPerRound,

@@ -78,13 +78,6 @@ public sealed record ReplicaHostOptions
     /// </summary>
     public bool Restored { get; init; }
 
-    /// <summary>
-    /// Lets the time of the log jump to the voters' clocks when this node leads, however far behind it is. Keys that
-    /// have expired by those clocks are then deleted. The age of stored messages counts from the jump. Set it for one
-    /// start. Default false.
-    /// </summary>
-    public bool TrustClock { get; init; }
-
     /// <summary>How reads are answered that do not say. Default <see cref="ReadMode.Index"/>.</summary>
     public ReadMode Reads { get; init; } = ReadMode.Index;
 

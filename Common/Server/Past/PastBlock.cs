@@ -12,14 +12,18 @@ internal readonly struct PastBlock
     /// <param name="records">Whole and verified.</param>
     /// <param name="first">The index of the first.</param>
     /// <param name="position">Where that stands in its file.</param>
+    /// <param name="previousMicros">The time of the record before it.</param>
     /// <param name="hashes">Scratch space.</param>
-    public PastBlock(ReadOnlySpan<byte> records, ulong first, long position, HashSet<uint> hashes)
+    public PastBlock(ReadOnlySpan<byte> records, ulong first, long position, long previousMicros, HashSet<uint> hashes)
     {
         (First, Position, SizeBytes) = (first, position, records.Length);
+        LastTimeMicros = previousMicros;
         hashes.Clear();
+        List<PlacedNote>? notes = null;
         for (var walk = new RecordReader(records, new LogIndex(first), verify: false); walk.Read();)
         {
             RecordHeader header = walk.Header;
+            NotedRun.Add(ref notes, header, walk.Payload, LastTimeMicros);
             (Last, LastTimeMicros) = (header.Index.Value, header.TimeMicros);
             if (header.Kind == RecordKind.NoOp)
                 ToldUntil = Math.Max(ToldUntil, CommandOutcomesView.UntilOf(walk.Payload).Value);
@@ -32,6 +36,7 @@ internal readonly struct PastBlock
                 AddKeys(command, hashes);
         }
         Keys = new BlockKeys(hashes);
+        Notes = notes?.ToArray() ?? [];
     }
 
     public ulong First { get; }
@@ -54,6 +59,9 @@ internal readonly struct PastBlock
     public bool HasUnreadable { get; }
 
     public BlockKeys Keys { get; }
+
+    /// <summary>See <see cref="NotedRun.Notes"/>.</summary>
+    public PlacedNote[] Notes { get; }
 
     private static bool IsHandover(ReadOnlySpan<byte> command) =>
         ShardCommand.TryReadStep(command, out ShardStep? step, out _)

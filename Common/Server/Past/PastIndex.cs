@@ -15,6 +15,8 @@ internal sealed class PastIndex(IStorage storage, int blockBytes)
     // Reading ahead needs no more, so only a large record makes the buffer larger.
     private const int KeptBufferBytesMax = 2 << 20;
 
+    private const int NoteBytes = 128;
+
     private static readonly long BytesMax = MemoryBudget.Share(32, 256 << 20);
 
     private readonly Dictionary<SegmentPlace, Summary> _summaries = [];
@@ -87,6 +89,17 @@ internal sealed class PastIndex(IStorage storage, int blockBytes)
         return BlocksOf(low).First(block => block.LastTimeMicros >= timeMicros);
     }
 
+    /// <summary>The blocks from the one that has an index to one end of the extent, as far as they are taken.</summary>
+    public IEnumerable<PastBlock> BlocksFrom(ulong index, bool isBackward)
+    {
+        while (index >= _extent.First.Value && index <= _extent.Limit.Index.Value && index > 0)
+        {
+            PastBlock block = BlockAt(index);
+            yield return block;
+            index = isBackward ? block.First - 1 : block.Last + 1;
+        }
+    }
+
     /// <summary>The records of a block; valid until the next call of any method.</summary>
     /// <param name="block">The block.</param>
     /// <param name="last">The last index that is needed.</param>
@@ -100,7 +113,8 @@ internal sealed class PastIndex(IStorage storage, int blockBytes)
     // One read of the disk gets a whole block, with the marks of the batches between its records.
     private static RecordCursor NewCursor(int blockBytes) => new(blockBytes + (blockBytes / 8));
 
-    private static long SizeOf(in PastBlock block) => Unsafe.SizeOf<PastBlock>() + block.Keys.SizeBytes;
+    private static long SizeOf(in PastBlock block) =>
+        Unsafe.SizeOf<PastBlock>() + block.Keys.SizeBytes + (block.Notes.Length * NoteBytes);
 
     private int NumberOf(ulong index) => _extent.Segments.FindFloor(index, segment => segment.First);
 
@@ -133,7 +147,9 @@ internal sealed class PastIndex(IStorage storage, int blockBytes)
         {
             long position = _cursor.Position;
             ReadOnlySpan<byte> records = _cursor.Read(next, until, blockBytes, _extent.Limit.Index.Value);
-            var block = new PastBlock(records, next, position, _hashes);
+            long previousMicros =
+                summary.Blocks is [.., var before] ? before.LastTimeMicros : _file!.Header.PreviousTimeMicros;
+            var block = new PastBlock(records, next, position, previousMicros, _hashes);
             summary.Blocks.Add(block);
             Count(summary, SizeOf(block));
             ReadBytes += records.Length;

@@ -2,7 +2,6 @@ using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
-using Chorus.Raft;
 using Google.Protobuf;
 using PageState = Chorus.Common.Protocol.PastPage.Types.State;
 
@@ -16,8 +15,12 @@ namespace Chorus.Common.Past;
 /// <param name="view">What may be read.</param>
 /// <param name="stateBase">Says what the state held before the first record.</param>
 /// <param name="blockBytes">See <see cref="PastIndex"/>.</param>
-internal sealed class PastLog(IStorage storage, LogView view, Func<string> stateBase, int blockBytes = 128 << 10)
+internal sealed class PastLog(
+    IStorage storage, LogView view, Func<string> stateBase, int blockBytes = PastLog.BlockBytes)
 {
+    /// <summary>The default size of a block.</summary>
+    public const int BlockBytes = 128 << 10;
+
     private PastIndex? _index;
     private int _replacements;
 
@@ -26,7 +29,8 @@ internal sealed class PastLog(IStorage storage, LogView view, Func<string> state
     {
         var read = new StoreCommand(command);
         PastQuery? query = read.Part == StorePart.Keys ? PastQuery.Parser.ParseOrNull(read.TopicBody) : null;
-        if (query is null || !Enum.IsDefined(query.Kind) || Math.Max(query.AfterIndex, query.LastIndex) > long.MaxValue)
+        if (query is null || !Enum.IsDefined(query.Kind) || Math.Max(query.AfterIndex, query.LastIndex) > long.MaxValue
+            || query.BeforeMicros is < 0 or > long.MaxValue / 4)
             return Failure(Code.BadRequest, "the query is malformed", "See docs/wire-protocol.md");
         try
         {
@@ -58,15 +62,16 @@ internal sealed class PastLog(IStorage storage, LogView view, Func<string> state
         _index.Begin(extent);
         try
         {
+            var times = new PastTimes(storage, _index, extent);
             PastPage page = query.Kind switch
             {
-                PastQuery.Types.Kind.Locate => Locate(extent, query),
+                PastQuery.Types.Kind.Locate => times.Locate(query.BeforeMicros, query.LastIndex),
                 PastQuery.Types.Kind.Origin => new PastOrigin(storage, extent, key, query).Run(stateBase()),
                 _ => new PastSearch(_index, extent, key, query).Run(),
             };
-            if (page.State == PageState.NotKept)
-                NameBeginning(page, extent);
-            return page;
+            foreach (ChangedCommand command in page.Commands)
+                command.ClocksAheadMicros = times.AheadAt(command.Index, command.TimeMicros);
+            return page.State == PageState.NotKept ? Beginning(times, extent, page.Index, query.NeedsState) : page;
         }
         catch (FileNotFoundException)
         {
@@ -79,57 +84,15 @@ internal sealed class PastLog(IStorage storage, LogView view, Func<string> state
         }
     }
 
-    private PastPage Locate(LogExtent extent, PastQuery query)
+    // Names the first index, from some index on, for which the same question has an answer.
+    private PastPage Beginning(PastTimes times, LogExtent extent, ulong from, bool needsState)
     {
-        ulong found = query.LastIndex;
-        RecordHeader? before = null;
-        if (query.BeforeMicros != 0 && FirstAtTime(extent, query.BeforeMicros, out before) is { } first)
-        {
-            // The record before a log may be of any earlier time, and in a restored cluster even of another cluster.
-            if (first <= extent.First.Value && extent.First.Value > 1)
-                return new PastPage { State = PageState.NotKept };
-            found = Math.Min(found, first - 1);
-        }
-        if (found > extent.Limit.Index.Value)
-            return new PastPage { State = PageState.Behind };
-        if (found + 1 < extent.First.Value)
-            return new PastPage { State = PageState.NotKept };
-        long timeMicros = before?.Index.Value == found ? before.Value.TimeMicros : TimeAt(extent, found);
-        return new PastPage { Index = found, TimeMicros = timeMicros };
-    }
-
-    // Null if all records are earlier. It also gives the record before, if that is in the same block.
-    private ulong? FirstAtTime(LogExtent extent, long timeMicros, out RecordHeader? before)
-    {
-        before = null;
-        if (extent.Limit.Index < extent.First)
-            return extent.Limit.TimeMicros < timeMicros ? null : extent.First.Value;
-        if (_index!.BlockAtTime(timeMicros) is not { } block)
-            return null;
-        var walk = new RecordReader(_index.Read(block), new LogIndex(block.First), verify: false);
-        while (walk.Read() && walk.Header.TimeMicros < timeMicros)
-            before = walk.Header;
-        return walk.Header.Index.Value;
-    }
-
-    private long TimeAt(LogExtent extent, ulong index)
-    {
-        if (index <= extent.First.Value || index == extent.Limit.Index.Value)
-        {
-            using var reader = new LogReader(storage);
-            return reader.HeaderAt(extent, new LogIndex(index))?.TimeMicros ?? throw new FileNotFoundException();
-        }
-        PastBlock block = _index!.BlockAt(index);
-        var walk = new RecordReader(_index.Read(block, index), new LogIndex(block.First), verify: false);
-        while (walk.Read() && walk.Header.Index.Value < index)
-        {
-        }
-        return walk.Header.TimeMicros;
-    }
-
-    private void NameBeginning(PastPage page, LogExtent extent)
-    {
-        page.Index = Math.Max(page.Index, extent.First.Value);
-        page.TimeMicros = TimeAt(extent, Math.Min(page.Index, extent.Limit.Index.Value));
+        ulong first = Math.Max(from, extent.First.Value);
+        if (needsState && extent.First.Value > 1)
+            first = Math.Max(first, PastOrigin.Snapshots(storage, extent).LastOrDefault().Value);
+        PastPage page = times.Describe(Math.Min(first, extent.Limit.Index.Value));
+        page.State = PageState.NotKept;
+        page.Index = first;
+        return page;
     }
 }

@@ -25,12 +25,16 @@ internal sealed class PastOrigin(IStorage storage, LogExtent extent, byte[] key,
             return ReadSnapshot(new LogIndex(place.SnapshotIndex));
         if (query.Place is not null || extent.First.Value == 1)
             return ReadPreloaded(SourceChoice.PreloadOf(null, stateBase));
-        LogIndex[] usable = [.. SnapshotStore.Indexes(storage).Where(index => index.Next >= extent.First)];
+        LogIndex[] usable = [.. Snapshots(storage, extent)];
         LogIndex newest = usable.FirstOrDefault(index => index.Value <= query.LastIndex);
         return newest > LogIndex.Zero
             ? ReadSnapshot(newest)
             : new PastPage { State = PastPage.Types.State.NotKept, Index = usable.LastOrDefault().Value };
     }
+
+    /// <summary>The snapshots from which a log continues, newest first.</summary>
+    public static IEnumerable<LogIndex> Snapshots(IStorage storage, LogExtent extent) =>
+        SnapshotStore.Indexes(storage).Where(index => index.Next >= extent.First);
 
     private static ulong EpochOf(ShardTable table, int slot) =>
         table.Serves(slot) && !table.State.Unbound ? table.StampOf(slot).Epoch + 1 : 0;

@@ -92,6 +92,34 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
         }
     }
 
+    public async ValueTask<MessageCut> FindCutAsync(
+        string topic, Moment moment, bool isEnd, CancellationToken cancellation)
+    {
+        DateTimeOffset time = moment.Time ?? DateTimeOffset.UtcNow;
+        // A Logger that does not have the topic says so later, with its doubts.
+        ArchiveReads? archive = HolderOf(topic);
+        if (view.Records.FirstOrDefault(one => archive is null || one.Topics == archive) is not { } holder)
+            throw ArchiveDoubt.Starting.ToException();
+        MessageCut cut;
+        try
+        {
+            PastSources log = await RecordedPastServers.OpenAsync(holder, cancellation).ConfigureAwait(false);
+            cut = await new MomentResolver(log, cancellation).FindCutAsync(moment).ConfigureAwait(false);
+        }
+        catch (PastException error) when (error.Error == PastError.NotKept)
+        {
+            cut = MomentResolver.CutBeforeLog(moment, error);
+        }
+        catch (PastException error) when (error.Error == PastError.Unavailable && !isEnd)
+        {
+            // It serves its history without its cluster, and each page says what it may lack.
+            return new MessageCut(moment.TimeMicros, moment.TimeMicros);
+        }
+        if (isEnd && archive is not null)
+            await AwaitMessagesAsync(archive, topic, time, cancellation).ConfigureAwait(false);
+        return cut;
+    }
+
     public ArchiveDoubt? DoubtAbout(string topic)
     {
         if (HolderOf(topic) is { } holder)
@@ -147,6 +175,27 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
             Age = ageMicros is { } micros ? TimeSpan.FromMicroseconds(micros) : null,
             IsSettling = freshness.IsSettling,
         };
+    }
+
+    // Messages come apart from the log. Once the archive has heard the ends of the topic some time after a moment, its
+    // readers wait for all messages before that.
+    private static async Task AwaitMessagesAsync(
+        ArchiveReads archive, string topic, DateTimeOffset time, CancellationToken cancellation)
+    {
+        long start = Stopwatch.GetTimestamp();
+        TimeSpan ago = TimeSpan.FromTicks(Math.Max(0, (DateTimeOffset.UtcNow - time).Ticks));
+        // This ends, because an archive that hears nothing for some seconds is cut off.
+        while (true)
+        {
+            ArchiveDoubt? doubt = DoubtOf(archive, topic);
+            TimeSpan silence = TimeSpan.FromMicroseconds(archive.Freshness().SilenceMicros ?? 0);
+            TimeSpan waited = Stopwatch.GetElapsedTime(start);
+            if ((doubt is null ? silence : doubt.Age) < ago + waited - SourceLag)
+                return;
+            if (doubt is not null && (!doubt.IsSettling || waited >= SettleTime))
+                throw doubt.ToException();
+            await Task.Delay(LookupPause, cancellation).ConfigureAwait(false);
+        }
     }
 
     private ArchiveSource AddSource(string topic)

@@ -36,6 +36,10 @@ internal sealed class ClusterPages(TopicRequests requests, ILogger logger) : ITo
         return info is null || !ServesHistory || info.Compacted ? info : FromOffsetZero(info);
     }
 
+    public ValueTask<MessageCut> FindCutAsync(
+        string topic, Moment moment, bool isEnd, CancellationToken cancellation) =>
+        requests.Past.FindCutAsync(topic, moment, cancellation);
+
     public TopicInfo WithTrimmedOffsets(TopicInfo topic) => topic.Archived ? FromOffsetZero(topic.Clone()) : topic;
 
     public async ValueTask<ulong> FirstOffsetAsync(TopicInfo topic, int partition, CancellationToken cancellation)
@@ -93,6 +97,10 @@ internal sealed class ClusterPages(TopicRequests requests, ILogger logger) : ITo
     {
         public ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation) =>
             all.FindAsync(topic, cancellation);
+
+        public ValueTask<MessageCut> FindCutAsync(
+            string topic, Moment moment, bool isEnd, CancellationToken cancellation) =>
+            all.FindCutAsync(topic, moment, isEnd, cancellation);
 
         public TieredPartition Open(string topic) => new(all.Open(topic).Nearest);
     }

@@ -41,6 +41,14 @@ internal interface ITopicPages
         string topic, Func<TopicInfo?, bool> isPlausible, CancellationToken cancellation) =>
         new(await FindAsync(topic, cancellation).ConfigureAwait(false));
 
+    /// <summary>Finds a time or now among the messages of a topic, which need not exist.</summary>
+    /// <param name="topic">The name.</param>
+    /// <param name="moment">Not an index.</param>
+    /// <param name="isEnd">Whether the reader relies on getting every message before it.</param>
+    /// <param name="cancellation">Ends the wait.</param>
+    ValueTask<MessageCut> FindCutAsync(string topic, Moment moment, bool isEnd, CancellationToken cancellation) =>
+        new(new MessageCut(moment.TimeMicros, moment.TimeMicros));
+
     /// <summary>Why a Logger may lack a topic, or its newest messages; null if there is no reason.</summary>
     ArchiveDoubt? DoubtAbout(string topic) => null;
 

@@ -1,20 +1,22 @@
 using System.Diagnostics;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
-using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Reading;
 
-/// <summary>A Logger's own recording, for its HTTP port. It asks no replica, so it works without its cluster.</summary>
+/// <summary>
+/// A Logger's own recording, for its HTTP port. It asks the leader only about moments that the recording has not
+/// passed, so it answers for the others without its cluster.
+/// </summary>
 internal sealed class RecordedPastServers(LoggerView view) : IPastServers
 {
-    // A question without an end is answered as of a moment that is at most this old.
-    private static readonly TimeSpan AgeMax = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(20);
 
-    public TimeProvider Time => TimeProvider.System;
+    /// <summary>Opens one recording. It waits a moment for one that is starting.</summary>
+    public static ValueTask<PastSources> OpenAsync(RecordedLog record, CancellationToken cancellation) =>
+        OpenAsync(() => record, cancellation);
 
     public ValueTask<PastStore> FindStoreAsync(CancellationToken cancellation)
     {
@@ -29,43 +31,31 @@ internal sealed class RecordedPastServers(LoggerView view) : IPastServers
             : default;
     }
 
-    public async ValueTask<PastSources> OpenAsync(
-        ShardGroup? group, byte[] key, Moment? until, CancellationToken cancellation)
+    public ValueTask<PastSources> OpenAsync(ShardGroup? group, byte[] key, CancellationToken cancellation) =>
+        OpenAsync(() => view.Records is [var only] ? only : null, cancellation);
+
+    private static async ValueTask<PastSources> OpenAsync(Func<RecordedLog?> find, CancellationToken cancellation)
     {
         for (long start = Stopwatch.GetTimestamp(); ; await Task.Delay(Pause, cancellation).ConfigureAwait(false))
         {
-            RecordedLog? record = view.Records is [var only] ? only : null;
-            // The age comes first: it holds only for an extent that is read after it.
-            TimeSpan? age = record?.Past?.Age;
-            LogExtent? extent = record?.View.Extent;
-            if (record?.Past is { } past && extent is not null && Reaches(extent.Limit, age, until))
+            if (find() is { Past: { } past, View.Extent: { } extent })
             {
                 PastSource[] sources = [new("this Logger", (query, _) => AskAsync(past, query))];
-                return new PastSources(extent.ClusterId, extent.Limit.Index.Value, sources, Time)
+                return new PastSources(extent.ClusterId, extent.Limit.Index.Value, sources, TimeProvider.System)
                 {
                     Patience = Patience,
                     RefusesMoves = true,
+                    IsEndCurrent = false,
+                    AskEnd = past.AskEndAsync,
                 };
             }
             if (Stopwatch.GetElapsedTime(start) >= Patience)
-                throw Behind(extent);
+            {
+                throw new PastException(
+                    PastError.Unavailable, "this Logger has no record yet", "Try again later, or ask a replica");
+            }
         }
     }
-
-    private static bool Reaches(in RecordHeader last, TimeSpan? age, Moment? until) => until switch
-    {
-        null => age <= AgeMax,
-        { Index: { } index } => last.Index.Value >= index,
-        _ => last.TimeMicros >= until.TimeMicros || DateTimeOffset.UtcNow - age >= until.Time,
-    };
-
-    private static PastException Behind(LogExtent? extent) => extent is null
-        ? new(PastError.Unavailable, "this Logger has no record yet", "Try again later, or ask a replica")
-        : new(
-            PastError.Unavailable,
-            $"the record of this Logger ends at index {extent.Limit.Index}, {Moment.TextOf(extent.Limit.TimeMicros)}, "
-                + "and it does not know what came later",
-            "Let the question end at that index, or ask a replica");
 
     private static async ValueTask<ClientResult> AskAsync(RecordedPast past, byte[] query)
     {

@@ -55,6 +55,8 @@ internal sealed class RecordedCluster : IDisposable
     private MemberSearch? _search;
     private DiskReserve? _reserve;
     private GapMark? _gap;
+    private CompleteMarker? _complete;
+    private LeaderQuestions? _leader;
     private Member[] _announced = [];
     private FollowingReport? _sourcesOf;
     private volatile RecordedLog? _recorded;
@@ -167,7 +169,9 @@ internal sealed class RecordedCluster : IDisposable
             new RemoteCopySource(_options.Id, _directory, _view, _context) { ReserveBytes = reserveBytes });
         _topics = new RecordedTopics(
             _options.Id, _directory.Storage, _view, _host.KeepBytes, _context, _clock, _logger, _remote, _reserve);
-        var past = new RecordedPast(_directory.Storage, _view, _following, () => _source!.StateBase);
+        _leader = new LeaderQuestions(_view, _options.Keys ?? _host.Keys);
+        var past = new RecordedPast(_directory.Storage, _view, _following, _leader, () => _source!.StateBase);
+        _complete = new CompleteMarker(_directory.Storage, _view, _following, past, _clock);
         var socket = new ZmqTransferServer(_context, At(_options.TransferEndpoint), transferFlag, null, _logger)
         {
             Clients =
@@ -238,6 +242,7 @@ internal sealed class RecordedCluster : IDisposable
             StoreSmallFiles();
             ShowSources();
             MarkGap();
+            _complete!.Work();
             SearchMembers();
             ThrowIfReplaced();
             if (_recorder.NeedsReopening)
@@ -317,6 +322,7 @@ internal sealed class RecordedCluster : IDisposable
         _remote = null;
         _topics?.Dispose();
         _topics = null;
+        _leader?.Dispose();
         _files?.Dispose();
         _directory?.Dispose();
     }

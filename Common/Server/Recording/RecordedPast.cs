@@ -1,3 +1,4 @@
+using Chorus.Common.Client;
 using Chorus.Common.Log;
 using Chorus.Common.Past;
 using Chorus.Common.Protocol;
@@ -7,10 +8,14 @@ using Google.Protobuf;
 namespace Chorus.Common.Hosting;
 
 /// <summary>Answers PAST queries about one recording, one at a time, on the thread pool. Thread-safe.</summary>
-internal sealed class RecordedPast(IStorage storage, LogView view, FollowingView following, Func<string> stateBase)
+internal sealed class RecordedPast(
+    IStorage storage, LogView view, FollowingView following, LeaderQuestions leader, Func<string> stateBase)
 {
     // Further queries are refused as overloaded, and their clients send them again.
     private const int QueriesMax = 256;
+
+    // A recording that is at most this old stands for the present if the client ports are out of reach.
+    private static readonly TimeSpan AgeMax = TimeSpan.FromSeconds(3);
 
     private readonly PastLog _log = new(storage, view, stateBase);
     private readonly Lock _lock = new();
@@ -22,6 +27,17 @@ internal sealed class RecordedPast(IStorage storage, LogView view, FollowingView
         && view.Extent?.Limit.Index >= report.Commit
             ? TimeSpan.FromMicroseconds(ageMicros + FollowingView.IntervalMicros)
             : null;
+
+    /// <summary>An <see cref="EndQuestion"/>.</summary>
+    public async ValueTask<ClientResult> AskEndAsync(long closesMicros, CancellationToken cancellation)
+    {
+        if (following.Newest is { State: "searching" or "removed" or "given up" })
+            return new ClientResult(Code.NotLeader, default, 0, "this Logger is cut off from its cluster", "");
+        ClientResult result = await leader.AskEndAsync(closesMicros, cancellation).ConfigureAwait(false);
+        // The age comes first: it holds only for an extent that is read after it.
+        bool standsIn = !result.IsOk && closesMicros == 0 && Age <= AgeMax;
+        return standsIn ? new ClientResult(Code.Ok, default, view.Extent!.Limit.Index.Value, "", "") : result;
+    }
 
     /// <summary>Answers a command that its caller may send. The task does not fail.</summary>
     public Task<Response> AnswerAsync(byte[] command)

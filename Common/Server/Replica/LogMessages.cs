@@ -98,9 +98,7 @@ internal static partial class LogMessages
 
     [LoggerMessage(7000, LogLevel.Warning,
         "the time in the log is {Days} days behind the clocks, and catches up only by 15 s a minute, so that nothing "
-            + "is deleted at once. If the clocks are wrong, correct them. If they are right, you can restart each "
-            + "voter once with -trust-clock: that deletes the keys that expire within those days, which Client doctor "
-            + "counts, and no message")]
+            + "is deleted at once. If the clocks are wrong, correct them. If they are right, run Client accept-clocks")]
     public static partial void LogTimeLags(this ILogger logger, NodeId node, long days);
 
     [LoggerMessage(9600, LogLevel.Warning,

@@ -20,13 +20,16 @@ internal sealed record ReplicaContext(
     /// <summary>The nodes of other clusters that have called this one.</summary>
     public ForeignCallers ForeignCallers { get; } = new(Ports.Clock, Logger, () => Node.Configuration);
 
+    /// <summary>Says in the log how far its time is from the clocks.</summary>
+    public TimeNotes TimeNotes { get; } = new(Node, Log, Time, Proposals);
+
     /// <summary>Starts the core from a log that was just recovered.</summary>
     public static ReplicaContext Open(
         ReplicaOptions options, RecordLog log, IStateMachine machine, ReplicaPorts ports, ILogger logger)
     {
         IClock clock = ports.Clock;
         var counters = new ReplicaCounters { WriteTimes = new WriteTimes(clock) };
-        var time = new LogClock(options.Id, clock, log, logger) { TrustsClocks = options.TrustsClock };
+        var time = new LogClock(options.Id, clock, log, logger);
         RecoveredState recovered = Recover(options, log, ports.Snapshots, out long hardStates);
         RaftOptions raft = options.Raft with
         {

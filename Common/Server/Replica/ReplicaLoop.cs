@@ -40,7 +40,6 @@ internal sealed class ReplicaLoop
     private readonly PeerIntake _intake;
     private readonly StartKeeper _starts;
     private readonly RunKeeper _run;
-    private readonly TimeNotes _timeNotes;
     private readonly PeerLiveness _liveness;
     private readonly LeaderConnection _leaderConnection;
     private readonly MembershipChangeHandler _membership;
@@ -76,7 +75,6 @@ internal sealed class ReplicaLoop
         Processes = new ProcessGate(_log.DurableStarts?.Heard ?? []);
         _starts = new StartKeeper(_log, _link, Processes);
         _run = new RunKeeper(context);
-        _timeNotes = new TimeNotes(context);
         _rejoin = _options.IsRestored ? new Rejoin(_options, _node, _log, _link, _starts, _logger) : null;
         _intake = new PeerIntake(_options, Processes, _link, context.Forwarding, _counters, _logger)
         {
@@ -98,7 +96,7 @@ internal sealed class ReplicaLoop
         _leadershipTransfers = new LeadershipTransferHandler(_options, _node, _clock);
         _hungDisk = new HungDiskPolicy(context, _leadershipTransfers);
         _operators = new OperatorRequestHandler(
-            _node, _membership, _leadershipTransfers, context.Forwarding, context.Survey, _link, _ports.Faults);
+            _node, _membership, _leadershipTransfers, context.Forwarding, context.Survey, _link, _time, _ports.Faults);
         _joins = new JoinRequestHandler(
             _options, _node, _ports.Joins, context.Forwarding, _membership, _link, new AccessLog(_logger, _clock))
         {
@@ -187,7 +185,7 @@ internal sealed class ReplicaLoop
         // The quota comes last, because it counts what it admits.
         proposals.Checks = [.. _extension.AdmissionChecks(room: proposals), .. quota is null ? [] : new[] { quota }];
         proposals.Disks = new FullDiskPolicy(
-            _options, _node, _log, voters, Snapshots?.Pressure, _leadershipTransfers, proposals, _responder, _time,
+            _options, _node, _log, voters, Snapshots?.Pressure, _leadershipTransfers, _context.TimeNotes, _responder,
             _counters, _logger);
         return (quota, proposals.Disks);
     }
@@ -213,7 +211,7 @@ internal sealed class ReplicaLoop
     {
         bool worked = _joins.Receive();
         CarryInTime();
-        _timeNotes.Work();
+        _context.TimeNotes.Work();
         _context.Filter.Work();
         _quota?.Work(AppliedIndex);
         _responder.NowMicros = _clock.MonotonicMicros;
@@ -598,7 +596,7 @@ internal sealed class ReplicaLoop
         foreach (OwnEntry own in effects.OwnEntries)
         {
             LogIndex index = own.Configuration is null
-                ? _log.Append(_node.Term, RecordKind.NoOp, now, default)
+                ? _log.Append(_node.Term, RecordKind.NoOp, now, _context.TimeNotes.TakePayload(now))
                 : _log.Append(_node.Term, RecordKind.Configuration, now, ConfigurationCodec.Encode(own.Configuration));
             Check.That(index == own.Index, "the log and the core agree on the index of an entry");
         }

@@ -66,9 +66,6 @@ internal sealed record ReplicaOptions
     /// <summary>Whether the data directory was restored from an older copy (<see cref="Rejoin"/>).</summary>
     internal bool IsRestored { get; init; }
 
-    /// <summary>See <see cref="LogClock.TrustsClocks"/>.</summary>
-    internal bool TrustsClock { get; init; }
-
     /// <summary>Settings of the core.</summary>
     public RaftOptions Raft { get; init; } = new();
 

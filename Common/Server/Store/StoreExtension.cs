@@ -24,9 +24,10 @@ internal sealed class StoreExtension : IReplicaExtension
     private readonly ClientWatchers? _watchers;
     private readonly ChangeReads? _changes;
     private readonly PastReads? _past;
+    private readonly TimeClosings _closings;
     private readonly LagGuard? _lagGuard;
     private readonly KafkaSessions? _kafkaSessions;
-    private readonly LagExpiries? _lagExpiries;
+    private readonly LagReview? _lagReview;
     private readonly TopicMachine? _topicMachine;
 
     /// <summary>Starts the services.</summary>
@@ -51,13 +52,14 @@ internal sealed class StoreExtension : IReplicaExtension
             _changes = new ChangeReads(replica);
         if (replica.Ports.Past is { } past)
             _past = new PastReads(past, replica.Responder);
+        _closings = new TimeClosings(replica);
+        _topicMachine = replica.Machine.Find<TopicMachine>();
         if (replica.Machine.Find<KeyMachine>() is { } keys)
         {
-            _lagExpiries = new LagExpiries(replica, keys);
+            _lagReview = new LagReview(replica, keys, _topicMachine?.State.Timers);
             _lagGuard = new LagGuard(replica, keys);
             replica.Applier.Reads.CheckAnswer = _lagGuard.CheckAnswer;
         }
-        _topicMachine = replica.Machine.Find<TopicMachine>();
         if (_topicMachine?.State is not { } topics)
             return;
         if (topicPort is null)
@@ -104,7 +106,7 @@ internal sealed class StoreExtension : IReplicaExtension
 
     public bool DefersWrites => _gate is { IsOpen: false };
 
-    public bool HoldsWrites => _versions is { HoldsWrites: true };
+    public bool HoldsWrites => _versions is { HoldsWrites: true } || _lagReview is { HoldsWrites: true };
 
     public bool HasRoom => Topics is not { HasRoom: false };
 
@@ -166,6 +168,8 @@ internal sealed class StoreExtension : IReplicaExtension
             _past?.Take(target, body);
             return _past is not null;
         }
+        if (operation == KvCommand.Types.Operation.ShardReport)
+            return _closings.TryTake(target, body);
         if (operation != KvCommand.Types.Operation.TopicFetch)
         {
             if (operation == KvCommand.Types.Operation.KafkaHeartbeat)
@@ -189,7 +193,7 @@ internal sealed class StoreExtension : IReplicaExtension
         _kafkaSessions?.BeginDue();
         Topics?.BeginDue();
         _topicMachine?.PauseGrace = new(_replica.Log.Jumps, _replica.Time.LastJump);
-        _lagExpiries?.BeginDue();
+        _lagReview?.BeginDue(applied);
         _topicMachine?.LagSkippedAtMicros = _replica.Log.LagSkippedAtMicros;
     }
 
@@ -197,7 +201,11 @@ internal sealed class StoreExtension : IReplicaExtension
         ? _gate?.WouldRefuse(command) ?? false
         : _topicAdmission?.IsOutdated(due) ?? false;
 
-    public void Propose() => Topics?.Propose();
+    public void Propose()
+    {
+        Topics?.Propose();
+        _closings.Work();
+    }
 
     public void NoteGrant(in ReadGrant grant) => Topics?.NoteGrant(grant);
 
@@ -209,6 +217,7 @@ internal sealed class StoreExtension : IReplicaExtension
     {
         _changes?.Work(applied);
         _past?.Work();
+        _lagReview?.Work();
         _jobErrors?.Work();
         return (Topics?.Work(applied) ?? false) | (_versions?.Work() ?? false);
     }
@@ -218,6 +227,6 @@ internal sealed class StoreExtension : IReplicaExtension
         _shardStatus.AddTo(status);
         status.EnabledCommandVersion = _versions?.Enabled ?? 0;
         Topics?.AddTo(status);
-        _lagExpiries?.AddTo(status);
+        _lagReview?.AddTo(status);
     }
 }

@@ -17,23 +17,13 @@ internal sealed class PastRoutes(PastReader reader, BodyBudget budget)
     // After this time a page ends with what it has found.
     private static readonly TimeSpan SearchTime = TimeSpan.FromSeconds(1);
 
-    /// <summary>A parameter that names an index or a time; null if it is not given.</summary>
-    public static Moment? MomentOf(HttpContext context, string name)
-    {
-        if (context.Request.Query[name].FirstOrDefault() is not { } text)
-            return null;
-        DateTimeOffset now = DateTimeOffset.UtcNow;
-        return Moment.Parse(text, now) ?? Moment.Parse(TopicPlace.WithPlus(text), now) ?? throw new ProblemException(
-            Problem.BadRequest(
-                $"{name} is not an index or a time", $"Write an integer of 1 or more, {TimeText.Forms}"));
-    }
-
     public static Problem ProblemOf(PastException error)
     {
         (int status, string title) = error.Error switch
         {
             PastError.NotKept => (StatusCodes.Status410Gone, "The record does not reach back so far"),
             PastError.OutcomeUnknown => (StatusCodes.Status409Conflict, "The outcome of a write is not in the log"),
+            PastError.UncertainTime => (StatusCodes.Status409Conflict, "The clocks were set around that time"),
             PastError.Unavailable => (StatusCodes.Status503ServiceUnavailable, "The record cannot be read"),
             _ => (StatusCodes.Status400BadRequest, "Invalid request"),
         };
@@ -60,6 +50,9 @@ internal sealed class PastRoutes(PastReader reader, BodyBudget budget)
     /// <summary>Responds with a page of changes, or with <c>at</c> with the entry of that moment.</summary>
     public Task AnswerHistoryAsync(HttpContext context) =>
         context.Request.Query.ContainsKey("at") ? AnswerEntryAsync(context) : AnswerChangesAsync(context);
+
+    private static Moment? MomentOf(HttpContext context, string name) =>
+        context.Request.Query[name].FirstOrDefault() is { } text ? MomentText.Sent.IndexOrTime(name, text) : null;
 
     private static PastKeys KeysOf(HttpContext context)
     {
@@ -93,7 +86,7 @@ internal sealed class PastRoutes(PastReader reader, BodyBudget budget)
             json.WriteNumber("version", version.Value);
         }
         json.WriteNumber("index", change.Index);
-        json.WriteString("time", Moment.TextOf(change.Command.TimeMicros));
+        json.WriteString("time", TimeText.Of(change.ClocksMicros));
         if (change.Writer is { } writer)
             json.WriteString("writer", writer);
         json.WriteString("transaction", change.Transaction);
@@ -124,7 +117,7 @@ internal sealed class PastRoutes(PastReader reader, BodyBudget budget)
         return page;
     }
 
-    // The libraries use this form: a server of 0.11.0 would ignore ?at= on /key, and give the present value.
+    // The libraries use this form, in which a missing key is no error.
     private async Task AnswerEntryAsync(HttpContext context)
     {
         KvEntry? entry = await reader.GetAsync(KeysOf(context).Bytes, MomentOf(context, "at")!, context.RequestAborted)

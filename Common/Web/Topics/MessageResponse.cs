@@ -31,6 +31,7 @@ internal sealed class MessageResponse(
     private OptionalHistory? _history;
     private Problem? _skipped;
     private MessageEvents? _events;
+    private MessageCut? _end;
     private bool _hasWrittenMessage;
     private bool _isStream;
     private bool _waits;
@@ -50,7 +51,7 @@ internal sealed class MessageResponse(
     public int? Partition { get; init; }
 
     /// <summary>A page ends before the first message of this time or a later one.</summary>
-    public long UntilMicros { get; init; } = long.MaxValue;
+    public Moment? To { get; init; }
 
     /// <summary>Begins with the newest matches that follow <see cref="From"/>.</summary>
     public LastRequest? Last { get; set; }
@@ -105,6 +106,11 @@ internal sealed class MessageResponse(
             ? TimeSpan.Zero
             : WithinLifetime(wait - Stopwatch.GetElapsedTime(_startedAt));
 
+        if (To is not null)
+        {
+            Moment.CheckOrder(From.Time, To);
+            _end = await pages.FindCutAsync(topic, To, isEnd: true, stop).ConfigureAwait(false);
+        }
         CursorReader? reader = await TryOpenAsync().ConfigureAwait(false);
         while (reader is null)
         {
@@ -134,8 +140,8 @@ internal sealed class MessageResponse(
         _writer.Write($"],\"cursor\":\"{TextOf(reader.Cursor)}\",");
         if (_found?.Earlier is { } earlier)
             _writer.Write($"\"earlier\":\"{TextOf(reader.Cursor.At(earlier))}\",");
-        if (UntilMicros != long.MaxValue)
-            _writer.Write($"\"to\":\"{Moment.TextOf(UntilMicros)}\",");
+        if (_end is { } end)
+            _writer.Write($"\"to\":\"{TimeText.Of(end.ClocksMicros)}\",");
         if (_skipped is not null)
             _writer.Write($"\"gap\":{_skipped.ToJson()},");
         if (reader.Cursor.Only is not null)
@@ -402,6 +408,7 @@ internal sealed class MessageResponse(
     // Null if the topic does not exist yet, or the ticket of a stream has expired.
     private async ValueTask<CursorReader?> TryOpenAsync()
     {
+        From = await From.ResolveAsync(pages, topic, stop).ConfigureAwait(false);
         while (true)
         {
             try
@@ -491,7 +498,7 @@ internal sealed class MessageResponse(
         var ids = new PageIds(reader.Cursor, index);
         foreach (StoredMessage message in read.Messages())
         {
-            if (message.TimeMicros >= UntilMicros)
+            if (message.TimeMicros >= _end?.LogMicros)
             {
                 reader.Cursor.Offsets[index] = (ulong)message.Offset;
                 bool hasMoved = reader.Cursor.Offsets[index] != start;

@@ -3,6 +3,7 @@ using Chorus.Common.Client;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Reading;
+using Chorus.Raft;
 using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
 
 namespace Chorus.Web;
@@ -17,7 +18,7 @@ internal sealed record TopicPlace
     public bool IsOldest { get; private init; }
 
     /// <summary>Whether it means all messages, whatever their time.</summary>
-    public bool IsStart => IsOldest && NotBeforeMicros == 0;
+    public bool IsStart => IsOldest && Time is null;
 
     /// <summary>Whether it is the next message to be published.</summary>
     public bool IsEnd { get; private init; }
@@ -27,32 +28,43 @@ internal sealed record TopicPlace
     public ulong? Offset { get; private init; }
 
     /// <summary>The text from which a stream resumes before it has a cursor.</summary>
-    public string Resume => NotBeforeMicros > 0
-        ? KeyJson.TimeOf(DateTimeOffset.FromUnixTimeMilliseconds(NotBeforeMicros / 1_000))
+    public string Resume => Time is not null
+        ? Time.ToString()
         : Cursor?.ToString() ?? Offset?.ToString(CultureInfo.InvariantCulture) ?? (IsEnd ? "end" : "start");
 
     /// <summary>Whether a Logger has made sure that the partitions end before <see cref="Offset"/>.</summary>
     public bool IsEndConfirmed { get; init; }
 
-    private long NotBeforeMicros { get; init; }
+    /// <summary>The time that the request names; null if it names none.</summary>
+    public Moment? Time { get; private init; }
 
-    /// <exception cref="ProblemException">The text names no place.</exception>
-    public static TopicPlace Parse(string text) => (text = UserText.Trim(text)) switch
+    // The time that the log had then; null until it is resolved.
+    private long? NotBeforeMicros { get; init; }
+
+    /// <param name="text">The text.</param>
+    /// <param name="name">What an error calls it.</param>
+    /// <exception cref="PastException">The text names no place.</exception>
+    public static TopicPlace Parse(string text, string name = "the position") => (text = UserText.Trim(text)) switch
     {
         "start" => Start,
         "end" => new() { IsEnd = true },
         _ when ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong offset) =>
             new() { Offset = offset },
         _ when TopicCursor.Parse(text) is { } cursor => new() { Cursor = cursor },
-        _ when (TimeText.TimeOrAgo(text, DateTimeOffset.UtcNow) ?? TimeText.Time(WithPlus(text))) is { } time =>
-            Since(time),
-        _ => throw new ProblemException(Problem.BadRequest(
-            "a position must be start, end, an offset, a time or a cursor",
-            $"Send a cursor unchanged, or write {TimeText.Forms}")),
+        _ => At(MomentText.Sent.Time(name, text, "start, end, an offset, a cursor as you got it, ")),
     };
 
-    /// <summary>The first message since a time.</summary>
-    public static TopicPlace Since(DateTimeOffset time) => Start with { NotBeforeMicros = MicrosOf(time) };
+    /// <summary>The first message since a time of this machine, for a Logger that cannot ask its cluster.</summary>
+    public static TopicPlace Since(Moment time) => At(time) with { NotBeforeMicros = time.TimeMicros };
+
+    /// <summary>Converts a time to that of the log. Only a later description has all messages before it.</summary>
+    public async ValueTask<TopicPlace> ResolveAsync(ITopicPages pages, string topic, CancellationToken cancellation)
+    {
+        if (Time is null || NotBeforeMicros is not null)
+            return this;
+        MessageCut cut = await pages.FindCutAsync(topic, Time, isEnd: false, cancellation).ConfigureAwait(false);
+        return this with { NotBeforeMicros = cut.LogMicros };
+    }
 
     /// <summary>Whether it names a topic, a partition or an offset that a server does not know, or not yet.</summary>
     /// <remarks>The offsets of a cursor do not count: a server has had them, so a reader may wait for them.</remarks>
@@ -67,9 +79,9 @@ internal sealed record TopicPlace
     /// <summary>Whether it may lie among the messages that a Logger has missed, where that cannot find it.</summary>
     public bool MayBeMissed(ArchiveDoubt doubt)
     {
-        if (NotBeforeMicros == 0)
+        if (Time is null)
             return IsEnd;
-        return doubt.Age is { } age ? NotBeforeMicros > MicrosOf(DateTimeOffset.UtcNow - age) : !doubt.AllowsAnswer;
+        return doubt.Age is { } age ? Time.Time > DateTimeOffset.UtcNow - age : !doubt.AllowsAnswer;
     }
 
     /// <summary>Finds the offsets in one partition or in all.</summary>
@@ -108,25 +120,22 @@ internal sealed record TopicPlace
         }
     }
 
-    private static long MicrosOf(DateTimeOffset time) =>
-        Math.Max(0, (time - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond);
-
-    /// <summary>In a URL the plus sign of a zone arrives as a space.</summary>
-    public static string WithPlus(string time) =>
-        time.LastIndexOf(' ') is >= 0 and var at ? $"{time[..at]}+{time[(at + 1)..]}" : time;
+    private static TopicPlace At(Moment time) =>
+        time == Moment.Now ? new() { IsEnd = true } : Start with { Time = time };
 
     private async ValueTask<ulong> FindOldestAsync(
         ITopicPages pages, string name, TopicInfo topic, int partition, CancellationToken cancellation)
     {
-        if (NotBeforeMicros == 0)
+        if (Time is null)
             return await pages.FirstOffsetAsync(topic, partition, cancellation).ConfigureAwait(false);
+        Check.That(NotBeforeMicros is not null, "a time is resolved before its offsets are looked for");
         var fetch = new TopicFetch
         {
             TopicId = topic.Id,
             Partition = (uint)partition,
             // With -history, the search begins before the first message of the replicas.
             Offset = pages.ServesHistory ? 0 : topic.Partitions[partition].First,
-            NotBeforeMicros = NotBeforeMicros,
+            NotBeforeMicros = NotBeforeMicros.Value,
         };
         ReadResult found = await pages.Open(name).SeekAsync(fetch, topic.Partitions[partition].End, cancellation)
             .ConfigureAwait(false);

@@ -57,17 +57,12 @@ internal sealed class TopicReadRoute
         : throw new ProblemException(
             Problem.BadRequest($"wait must be a number of seconds up to {WaitSecondsMax}", "Write ?wait=30"));
 
-    private static async Task<long> UntilMicrosOfAsync(HttpContext context, bool isOpenEnded)
+    private static Moment? EndOf(HttpContext context, bool isOpenEnded)
     {
-        if (PastRoutes.MomentOf(context, "to") is not { } to)
-            return long.MaxValue;
-        if (to.Time is null || isOpenEnded)
-        {
-            throw new ProblemException(Problem.BadRequest(
-                "to must be a time, and cannot be used with last, wait or a stream", "Write ?from=2h&to=1h"));
-        }
-        await to.AwaitAsync(TimeProvider.System, context.RequestAborted).ConfigureAwait(false);
-        return to.TimeMicros;
+        if (context.Request.Query["to"].FirstOrDefault() is not { } text)
+            return null;
+        return !isOpenEnded ? MomentText.Sent.Time("to", text) : throw new ProblemException(
+            Problem.BadRequest("to cannot be used with last, wait or a stream", "Write ?from=2h&to=1h"));
     }
 
     // Null if the request gets all messages.
@@ -103,13 +98,12 @@ internal sealed class TopicReadRoute
         long? limit = TopicRequest.IntegerOf(context, "limit", 1, LimitMax);
         TimeSpan wait = WaitOf(context);
         bool isOpenEnded = isStream || last is not null || wait > TimeSpan.Zero;
-        long untilMicros = await UntilMicrosOfAsync(context, isOpenEnded).ConfigureAwait(false);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, _stopping);
         (ITopicPages pages, TopicDispatchers dispatchers) = ticket is null ? _source : _ticketSource;
         var response = new MessageResponse(context, pages, dispatchers, _guard.Budget, topic, stop.Token)
         {
-            From = TopicPlace.Parse(from),
-            UntilMicros = untilMicros,
+            From = TopicPlace.Parse(from, "from"),
+            To = EndOf(context, isOpenEnded),
             Last = last,
             Partition = TopicRequest.PartitionOf(context),
             Filter = FilterOf(request, ticket),

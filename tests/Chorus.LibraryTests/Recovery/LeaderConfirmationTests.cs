@@ -35,7 +35,7 @@ public sealed class LeaderConfirmationTests
         Assert.Equal(7ul, Find(() => [Node("a", "leader", 2, 7)]));
     }
 
-    private static ulong? Find(Func<Status[]> ask) => LeaderConfirmation.Find(ask, default)?.Value;
+    private static ulong? Find(Func<Status[]> ask) => LeaderConfirmation.Find(ask, default)?.Index.Value;
 
     private static Status Node(string id, string role, ulong term, ulong commit)
     {

@@ -25,7 +25,7 @@ public sealed class LogClockTests : IDisposable
 
     [Theory]
     [InlineData(900 * Second)]
-    [InlineData(4 * Day)]
+    [InlineData(31 * Day)]
     [InlineData(-900 * Second)]
     public void A_session_that_is_in_use_outlives_a_step_of_the_clock(long step)
     {
@@ -134,16 +134,17 @@ public sealed class LogClockTests : IDisposable
         long before = time.NowMicros;
         _clock.WallAheadMicros = Year;
         Pass(time, Hour);
-        Assert.InRange(time.NowMicros - before, Hour, Hour + (Hour / LogClock.CorrectionPart));
+        Assert.InRange(time.NowMicros - before, Hour, Hour + (Hour / TimeNote.CorrectionPart));
     }
 
     [Theory]
-    [InlineData(0, 2 * Day, false, true)]
-    [InlineData(0, 4 * Day, false, false)]
-    [InlineData(0, Year, false, false)]
-    [InlineData(0, Year, true, true)]
-    [InlineData(30 * Day, Hour, false, true)]
-    public void A_single_voter_believes_only_a_short_pause(long idle, long pause, bool isTrusted, bool isBelieved)
+    [InlineData(0, 2 * Day, true)]
+    [InlineData(0, 29 * Day, true)]
+    [InlineData(0, 31 * Day, false)]
+    [InlineData(0, Year, false)]
+    [InlineData(30 * Day, Hour, true)]
+    public void A_single_voter_believes_a_pause_of_a_month_in_which_nothing_expires(
+        long idle, long pause, bool isBelieved)
     {
         using var world = new SessionWorld();
         world.Ask(new Request { Write = SessionWorld.Set("k", "1") });
@@ -151,7 +152,6 @@ public sealed class LogClockTests : IDisposable
         world.Run(10);
         long stopped = world.Clock.UnixMicros;
         world.Clock.WallAheadMicros = pause;
-        world.TrustsClock = isTrusted;
         world.Restart();
         world.Ask(new Request { Write = SessionWorld.Set("k", "2") });
         long expected = isBelieved ? stopped + pause : stopped;
@@ -163,13 +163,13 @@ public sealed class LogClockTests : IDisposable
     {
         using var world = new SessionWorld();
         world.Ask(new Request { Write = SessionWorld.Set("k", "1") });
-        world.Clock.WallAheadMicros = 4 * Day;
+        world.Clock.WallAheadMicros = 40 * Day;
         world.Restart();
         world.Clock.MonotonicMicros += 8 * Day;
         world.Run(20);
         world.Ask(new Request { Write = SessionWorld.Set("k", "2") });
         long written = world.Log.LastTimeMicros;
-        Assert.InRange(world.Clock.UnixMicros - written, Day, LogClock.PauseMicrosMax);
+        Assert.InRange(world.Clock.UnixMicros - written, 37 * Day, 39 * Day);
 
         world.Clock.MonotonicMicros += Hour;
         world.Restart();
@@ -186,9 +186,10 @@ public sealed class LogClockTests : IDisposable
         Hear(time, -50 * Year);
         long before = Leading(time).NowMicros;
         Pass(time, Hour, 0, 0);
-        Assert.InRange(time.NowMicros - before, Hour, Hour + (Hour / LogClock.CorrectionPart));
+        Assert.InRange(time.NowMicros - before, Hour, Hour + (Hour / TimeNote.CorrectionPart));
 
-        time.TrustsClocks = true;
+        Assert.False(time.TryAcceptLag(Day));
+        Assert.True(time.TryAcceptLag(8 * Day));
         Pass(time, Second, 0, 0);
         Assert.Equal(_clock.UnixMicros, time.NowMicros);
     }

@@ -47,9 +47,6 @@ internal sealed class SessionWorld : IDisposable
     /// <summary>For the replica that starts next.</summary>
     public long? IdleAfterMicros { get; set; }
 
-    /// <summary>For the replica that starts next.</summary>
-    public bool TrustsClock { get; set; }
-
     public ManualClock Clock { get; } = new();
 
     public Chorus.Common.Replica.Replica Replica { get; private set; }
@@ -240,7 +237,6 @@ internal sealed class SessionWorld : IDisposable
             Snapshots = _snapshots ?? new SnapshotOptions(),
             IsDurable = _isDurable,
             IdleAfterMicros = IdleAfterMicros,
-            TrustsClock = TrustsClock,
         };
         var ports = new ReplicaPorts
         {

@@ -2,7 +2,6 @@ using Chorus.Common.Client;
 using Chorus.Common.Health;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
-using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.State;
@@ -55,14 +54,14 @@ public sealed class SleepTests
     {
         using MessageWorld world = Start(3);
         ResourceWorld cluster = world.Cluster;
-        LetLag(world);
         CreateTopic(world, ageMicros: 7 * Day);
         world.Do(MessageWorld.Publish("orders", 10));
+        LetLag(world);
         Node follower = cluster.Followers[0];
         if (missesRecord)
             follower.Stop();
 
-        cluster.Leader.Replica.Context.Time.TrustsClocks = true;
+        AcceptClocks(cluster.Leader);
         cluster.Run(1_100);
         if (missesRecord)
         {
@@ -187,10 +186,9 @@ public sealed class SleepTests
     }
 
     [Theory]
-    [InlineData(1, 10 * Minute, true)]
-    [InlineData(3, 10 * Minute, true)]
-    [InlineData(3, 4 * Day, false)]
-    public void Dates_follow_the_clocks_unless_the_lag_is_longer_than_any_pause(int voters, long lagMicros, bool fires)
+    [InlineData(1, 10 * Minute)]
+    [InlineData(3, 10 * Minute)]
+    public void Dates_follow_the_clocks_during_a_lag(int voters, long lagMicros)
     {
         using MessageWorld world = StartWithTimers(voters);
         Pause(world, lagMicros);
@@ -200,7 +198,7 @@ public sealed class SleepTests
         world.Cluster.Run(1_900);
         Assert.Equal(0ul, CountPublished(world));
         world.Cluster.Run(1_500);
-        Assert.Equal(fires ? 1ul : 0, CountPublished(world));
+        Assert.Equal(1ul, CountPublished(world));
     }
 
     [Fact]
@@ -225,22 +223,25 @@ public sealed class SleepTests
     [Theory]
     [InlineData(10 * Minute)]
     [InlineData(-10 * Minute)]
-    public void A_difference_from_the_clocks_is_noted_when_it_arises_and_then_only_beside_writes(long stepMicros)
+    public void A_difference_from_the_clocks_is_noted_when_it_arises_each_minute_and_when_it_ends(long stepMicros)
     {
         using MessageWorld world = Start(1);
         ResourceWorld cluster = world.Cluster;
         Assert.Empty(NotedDifferences(cluster.Leader.Log));
 
         Pause(world, stepMicros);
-        cluster.Clock.MonotonicMicros += 4 * Minute;
-        cluster.Run(2_000);
-        Assert.InRange(Assert.Single(NotedDifferences(cluster.Leader.Log)) - stepMicros, -Second, Second);
-
         for (int i = 0; i < 3; i++)
             cluster.Ask(ResourceWorld.Set("k", 1));
-        List<long> noted = NotedDifferences(cluster.Leader.Log);
-        Assert.Equal(2, noted.Count);
-        Assert.InRange(noted[1] - (stepMicros * 9 / 10), -2 * Second, 2 * Second);
+        Assert.InRange(Assert.Single(NotedDifferences(cluster.Leader.Log)) - stepMicros, -Second, Second);
+
+        cluster.Clock.MonotonicMicros += 4 * Minute;
+        cluster.Run(2_000);
+        Assert.InRange(NotedDifferences(cluster.Leader.Log)[1] - (stepMicros * 9 / 10), -2 * Second, 2 * Second);
+
+        Pause(world, -cluster.Leader.Replica.Context.Time.ClocksAheadMicros!.Value);
+        cluster.Clock.MonotonicMicros += 4 * Minute;
+        cluster.Run(2_000);
+        Assert.Equal(0, Assert.Single(NotedDifferences(cluster.Leader.Log)[2..]));
     }
 
     [Fact]
@@ -274,7 +275,7 @@ public sealed class SleepTests
         cluster.Clock.MonotonicMicros += 3 * Day;
         cluster.Run(1);
         cluster.Clock.MonotonicMicros += Second;
-        cluster.Leader.Replica.Context.Time.TrustsClocks = true;
+        AcceptClocks(cluster.Leader);
         cluster.Run(1_000);
 
         Assert.NotEqual(0ul, MessageWorld.SummaryOf(cluster.Leader).Bytes);
@@ -285,7 +286,7 @@ public sealed class SleepTests
     {
         using MessageWorld world = Start(1);
         Node node = world.Cluster.Leader;
-        foreach (int days in (int[])[1, 2, 30])
+        foreach (int days in (int[])[1, 2, 300])
         {
             var edit = new KeyEdit(new[] { (byte)days }) { Lifetime = TimeSpan.FromDays(days) };
             var write = new Request { Write = ByteString.CopyFrom(KvClient.EncodeEdits([edit])) };
@@ -293,23 +294,25 @@ public sealed class SleepTests
         }
         LetLag(world);
 
-        var status = new ClusterStatus { Nodes = [new NodeStatus(node.Name, "", node.Status())] };
-        Finding lag = Assert.Single(ClusterFindings.Of(status, default));
-        Assert.Contains("-trust-clock. That deletes 2 keys", lag.Cure);
+        Assert.Equal(2u, FindingCodec.DecodeDetails(node.Status().Details).KeysExpiringInLag);
+        Assert.Contains(StatusFindings.Of(node.Status()), one => one.Kind == FindingCatalogue.ClocksUnconfirmed);
 
-        node.Replica.Context.Time.TrustsClocks = true;
+        AcceptClocks(node);
         world.Cluster.Run(1_500);
         Assert.Contains(node.Heard.Warnings, line => line.Contains("has let 2 keys expire"));
         Assert.Empty(StatusFindings.Of(node.Status()));
     }
 
     [Theory]
-    [InlineData("trust", true)]
-    [InlineData("trust", false)]
-    [InlineData("correction", true)]
-    public void A_single_voter_that_was_off_for_four_days_serves_nothing_by_the_old_date(string cure, bool wasOff)
+    [InlineData(1, "trust", true)]
+    [InlineData(1, "trust", false)]
+    [InlineData(1, "correction", true)]
+    [InlineData(3, "trust", false)]
+    [InlineData(3, "correction", false)]
+    public void After_four_days_in_which_a_key_expires_nothing_is_served_by_the_old_date(
+        int voters, string cure, bool wasOff)
     {
-        using MessageWorld world = Start(1);
+        using MessageWorld world = Start(voters);
         ResourceWorld cluster = world.Cluster;
         Node node = cluster.Leader;
         Assert.Equal(Code.Ok, cluster.Ask(Put("session", TimeSpan.FromDays(1))).Code);
@@ -319,6 +322,8 @@ public sealed class SleepTests
         cluster.Clock.WallAheadMicros += 4 * Day;
         if (wasOff)
             RestartAll(world, runMs: 1_000);
+        else if (voters > 1)
+            cluster.Run(2_500);
 
         Request[] refused =
         [
@@ -329,16 +334,17 @@ public sealed class SleepTests
         Assert.All(refused.Select(cluster.Ask), response =>
         {
             Assert.Equal(Code.Refused, response.Code);
-            Assert.Contains("-trust-clock", response.Cure);
+            Assert.Contains("accept-clocks", response.Cure);
         });
+        Assert.All(cluster.Followers, one => Assert.Equal(Code.Refused, one.Ask(Query(Operation.Get, "session")).Code));
         Request[] served = [Query(Operation.Get, "licence"), Query(Operation.List, "l"), ResourceWorld.Set("k", 1)];
         Assert.All(served.Select(cluster.Ask), response => Assert.Equal(Code.Ok, response.Code));
 
         if (cure == "trust")
-            node.Replica.Context.Time.TrustsClocks = true;
+            AcceptClocks(node);
         else
             cluster.Clock.WallAheadMicros -= 4 * Day;
-        cluster.Run(1_500);
+        cluster.Run(2_500);
 
         Assert.Equal(cure == "trust" ? Code.NotFound : Code.Ok, cluster.Ask(Query(Operation.Get, "session")).Code);
         long timeMicros = node.Log.HeaderAt(new(cluster.Ask(publish).Index)).TimeMicros;
@@ -354,6 +360,53 @@ public sealed class SleepTests
             new() { Read = new KvCommand { Operation = operation, Key = ByteString.CopyFromUtf8(key) }.ToByteString() };
     }
 
+    [Theory]
+    [InlineData(1, true)]
+    [InlineData(1, false)]
+    [InlineData(3, false)]
+    public void After_a_holiday_in_which_nothing_expires_the_first_publish_has_the_right_time(int voters, bool wasOff)
+    {
+        using MessageWorld world = Start(voters);
+        ResourceWorld cluster = world.Cluster;
+        CreateTopic(world, ageMicros: Day);
+        world.Do(MessageWorld.Publish("orders", 1_000));
+        // Each write of the small clients leaves such a key, which is not the user's.
+        var marker = new KeyEdit("_chorus/txn/a"u8.ToArray()) { Lifetime = TimeSpan.FromMinutes(10) };
+        cluster.Ask(new Request { Write = ByteString.CopyFrom(KvClient.EncodeEdits([marker])) });
+
+        cluster.Clock.WallAheadMicros += 20 * Day;
+        if (wasOff)
+            RestartAll(world, runMs: 0);
+        world.RunUntil(() => cluster.Nodes.Any(node => node.Replica.Node.Role == Chorus.Raft.Role.Leader));
+        Response published = cluster.Leader.Ask(MessageWorld.Write(MessageWorld.Publish("orders", 10)));
+        long timeMicros = cluster.Leader.Log.HeaderAt(new(published.Index)).TimeMicros;
+        cluster.Run(2_000);
+
+        Assert.Equal(Code.Ok, published.Code);
+        Assert.InRange(cluster.Clock.UnixMicros - timeMicros, 0, Minute);
+        Assert.True(MessageWorld.SummaryOf(cluster.Leader).Bytes > 1_000);
+        Assert.Empty(StatusFindings.Of(cluster.Leader.Status()));
+    }
+
+    [Fact]
+    public void A_timer_keeps_the_cluster_from_following_its_clocks_until_an_operator_has_seen_that_lag()
+    {
+        using MessageWorld world = Start(3);
+        SetTimer(world, new TimerStep { Name = "launch", DelayMicros = 5 * Day });
+        Pause(world, 9 * Day);
+        Node leader = world.Cluster.Leader;
+        Assert.Equal(1u, FindingCodec.DecodeDetails(leader.Status().Details).TimersDueInLag);
+        var seen = new Request { AcceptClocks = new AcceptClocks { LagMs = (ulong)leader.Status().LogLagMs } };
+
+        Pause(world, 100 * Day);
+        Assert.Equal(Code.Refused, leader.Ask(seen).Code);
+        Pause(world, -100 * Day);
+        Assert.Equal(0ul, CountPublished(world));
+        Assert.Equal(Code.Ok, world.Cluster.Followers[0].Ask(seen).Code);
+
+        world.RunUntil(() => CountPublished(world) == 1);
+    }
+
     [Fact]
     public void After_a_trusted_jump_the_offsets_of_an_idle_Kafka_group_stay_for_a_week()
     {
@@ -364,7 +417,7 @@ public sealed class SleepTests
         LetLag(world);
         Assert.Equal(Code.Ok, Commit("idle", CommitKind.Store));
 
-        cluster.Leader.Replica.Context.Time.TrustsClocks = true;
+        AcceptClocks(cluster.Leader);
         cluster.Run(6_000);
 
         Assert.Equal(Code.Ok, Commit("active", CommitKind.Store));
@@ -422,7 +475,7 @@ public sealed class SleepTests
             if (reader.Read() && TimeNote.Read(reader.Header.Kind, reader.Payload) is { } note)
                 differences.Add(note.ClocksAheadMicros);
         }
-        return differences;
+        return [.. differences.SkipWhile(difference => difference == 0)];
     }
 
     private static void RestartAll(MessageWorld world, int runMs)
@@ -432,7 +485,11 @@ public sealed class SleepTests
         world.Cluster.Run(runMs);
     }
 
-    private static void LetLag(MessageWorld world) => Pause(world, 9 * Day);
+    // Longer than the cluster accepts by itself.
+    private static void LetLag(MessageWorld world) => Pause(world, 40 * Day);
+
+    private static void AcceptClocks(Node leader) =>
+        Assert.True(leader.Replica.Context.Time.TryAcceptLag(100 * Day));
 
     private static void Pause(MessageWorld world, long micros)
     {

@@ -140,9 +140,13 @@ internal sealed class ModelPages(int partitions = 1) : ITopicPages, ITopicServer
     async ValueTask<ClientResult> ICommandClient.ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation)
     {
         KvCommand command = KvCommand.Parser.ParseFrom(query.Span);
-        byte[] payload = command.Operation == KvCommand.Types.Operation.TopicFetch
-            ? await AnswerAsync(TopicFetch.Parser.ParseFrom(command.Topic))
-            : new TopicList { Topics = { Describe() } }.ToByteArray();
+        byte[] payload = command.Operation switch
+        {
+            KvCommand.Types.Operation.TopicFetch => await AnswerAsync(TopicFetch.Parser.ParseFrom(command.Topic)),
+            // Without a log, times are taken as they are.
+            KvCommand.Types.Operation.Past => new PastPage { State = PastPage.Types.State.NotKept }.ToByteArray(),
+            _ => new TopicList { Topics = { Describe() } }.ToByteArray(),
+        };
         return new ClientResult(Code.Ok, payload, 0, "", "");
     }
 

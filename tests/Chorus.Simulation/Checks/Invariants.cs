@@ -1,3 +1,4 @@
+using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Raft;
@@ -240,8 +241,8 @@ internal sealed class Invariants(LeasePromises leases)
             CheckTime(watch, isNew: true);
             return;
         }
-        if (written > passed + (passed / LogClock.CorrectionPart) + StandstillMicrosMax
-            || written < passed - (passed / LogClock.CorrectionPart) - StandstillMicrosMax)
+        if (written > passed + (passed / TimeNote.CorrectionPart) + StandstillMicrosMax
+            || written < passed - (passed / TimeNote.CorrectionPart) - StandstillMicrosMax)
         {
             throw new Violation("time in the log passes like time",
                 $"{watch.Id} has led for {passed} us and its entries say {written}");

@@ -35,12 +35,15 @@ internal enum Situation : byte
     FileHung,
     PastAnswered,
     PastNotKept,
+    RangeClosedByLeader,
+    TimeUncertain,
 
     // In sharded runs.
     SlotsServedByTarget,
     KeysMoved,
     KeysReturned,
     PastOfMovedKeyAnswered,
+    RangeOfSeveralGroups,
     MoveGivenUp,
     CopyRepeatedAfterRelease,
     TargetWaitedForItsClock,
@@ -219,6 +222,7 @@ internal enum Situation : byte
     TimerRefusedAtQuota,
     TimerRefusedForZone,
     TimerHeld,
+    TimeFoundAfterStep,
 
     // In runs with compacted topics.
     PassEnded,

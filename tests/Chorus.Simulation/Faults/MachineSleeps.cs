@@ -27,11 +27,20 @@ internal sealed class MachineSleeps
         _random = context.Run.Random("lengths of sleeps");
         // In other runs too, several jumps of a clock can add up to such a step.
         context.Invariants.HaveClocksReached = HaveClocksReached;
+        if (AuditsRanges(context.Run) && context.Run.Has("steps of all clocks", 0.7))
+        {
+            SeededRandom steps = context.Run.Random("sizes of steps");
+            for (int i = steps.Next(SleepsMax); i < SleepsMax; i++)
+                context.Events.After(steps.Between(1, context.Plan.DurationMicros - 1), () => Step(steps));
+        }
         if (context.Run.Kind is not (RunKind.Cluster or RunKind.Timers) || !context.Run.Has("sleeps", 0.1))
             return;
         for (int i = _random.Next(SleepsMax); i < SleepsMax; i++)
             context.Events.After(_random.Between(1, context.Plan.DurationMicros - 1), Strike);
     }
+
+    /// <summary>Whether a run has a <see cref="Past.RangeAudit"/>, and so gets steps of all sizes.</summary>
+    public static bool AuditsRanges(RunId run) => run.Kind == RunKind.Cluster && run.Has("ranges", 0.3);
 
     /// <summary>Pauses all machines for a time.</summary>
     public static void Sleep(Cluster cluster, long micros, SeededRandom random)
@@ -47,6 +56,12 @@ internal sealed class MachineSleeps
     }
 
     private void Strike() => Sleep(_cluster, _random.Between(ClockSteps.StepMicrosMin, SleepMicrosMax), _random);
+
+    private void Step(SeededRandom random)
+    {
+        long micros = random.Pick([-900, -5, 5, 900, 7_200]) * TimeSpan.MicrosecondsPerSecond;
+        Sleep(_cluster, micros, random);
+    }
 
     private bool HaveClocksReached(Configuration members, long timeMicros) =>
         members.Voters.Count(voter => _cluster.NodeOf(voter.Value).Clock.LatestUnixMicros + DriftMicros >= timeMicros)

@@ -89,8 +89,8 @@ internal enum RunKind
     /// Delays, dates and cron timers, alone and in transactions, meet full topics and disks, a memory quota, wrong
     /// clocks, and replicas that lack a time zone. They must match a model. One that has to wait may cost no
     /// records, and delay no other topic. After a sleep the first write must have the right time. Neither
-    /// -trust-clock nor a late correction of the clocks may age a message, and a start on a tight disk may copy no
-    /// linked batch.
+    /// a jump over a lag nor a late correction of the clocks may age a message, and a start on a tight disk may copy no
+    /// linked batch. After steps of the clocks, a question about a time must get the writes before it, or fail.
     /// </summary>
     Timers,
 

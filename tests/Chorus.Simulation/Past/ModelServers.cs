@@ -3,6 +3,7 @@ using Chorus.Common.Log;
 using Chorus.Common.Past;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
+using Chorus.Simulation.Nodes;
 using Chorus.Simulation.World;
 
 namespace Chorus.Simulation.Past;
@@ -25,6 +26,19 @@ internal sealed class ModelSource
 
     public LogExtent Whole { get; }
 
+    /// <summary>The replicas and Loggers whose files are intact.</summary>
+    public static ModelSource[] Of(
+        IEnumerable<SimulatedNode> nodes, IEnumerable<SimulatedLogger> loggers, SeededRandom random) =>
+    [
+        .. from node in nodes
+           where node is { IsRetired: false, IsImpaired: false, IsDamaged: false, IsOldCopy: false }
+           where node.Process is { IsUp: true, View.Extent: not null }
+           select new ModelSource(node.Name, node.Storage, node.Process!.View.Extent!, random),
+        .. from logger in loggers
+           where logger is { IsImpaired: false, IsDamaged: false, Process.View.Extent: not null }
+           select new ModelSource(logger.Name, logger.Storage, logger.Process!.View.Extent!, random),
+    ];
+
     /// <summary>Shows an earlier state of the log. The limit must not go back once it was read.</summary>
     public void ShowUpTo(ulong last)
     {
@@ -41,6 +55,18 @@ internal sealed class ModelSource
         });
     }
 
+    /// <summary>Whether a note says that the log's time was wrong, or has jumped.</summary>
+    public bool TellsOfClockTrouble()
+    {
+        using var reader = new LogReader(_storage);
+        for (var walk = new LogWalk(reader, Whole, Whole.First, Whole.Limit.Index.Next); walk.Read();)
+        {
+            if (TimeNote.Read(walk.Header.Kind, walk.Payload) is { TellsOfTrouble: true })
+                return true;
+        }
+        return false;
+    }
+
     public PastSource ToSource() => new(Name, (query, _) =>
     {
         Response response = _log.Answer(query);
@@ -52,17 +78,27 @@ internal sealed class ModelSource
 internal sealed class ModelServers(ShardLayout? layout, Func<ShardGroup?, (ulong End, ModelSource[] Sources)> logOf)
     : IPastServers
 {
-    public TimeProvider Time { get; } = new EndOfTime();
+    private readonly TimeProvider _time = new EndOfTime();
+
+    /// <summary>Hears that a question needs a time closed. The question then fails, and may be asked again.</summary>
+    public Action<ShardGroup?, long>? Close { get; init; }
 
     public ValueTask<PastStore> FindStoreAsync(CancellationToken cancellation) => new(new PastStore(layout));
 
-    public ValueTask<PastSources> OpenAsync(
-        ShardGroup? group, byte[] key, Moment? until, CancellationToken cancellation)
+    public ValueTask<PastSources> OpenAsync(ShardGroup? group, byte[] key, CancellationToken cancellation)
     {
         (ulong end, ModelSource[] sources) = logOf(group);
-        return sources.Length == 0
-            ? throw new PastException(PastError.Unavailable, "the group is switched off", "")
-            : new(new PastSources(Guid.Empty, end, [.. sources.Select(one => one.ToSource())], Time) { Group = group });
+        if (sources.Length == 0)
+            throw new PastException(PastError.Unavailable, "the group is switched off", "");
+        return new(new PastSources(Guid.Empty, end, [.. sources.Select(one => one.ToSource())], _time)
+        {
+            Group = group,
+            AskEnd = (closesMicros, _) =>
+            {
+                Close?.Invoke(group, closesMicros);
+                return new(new ClientResult(Code.Overloaded, default, 0, "the leader has yet to respond", ""));
+            },
+        });
     }
 
     private sealed class EndOfTime : TimeProvider

@@ -21,20 +21,16 @@ internal sealed class PastAudit
     private readonly ByteString[] _keys;
     private readonly ulong _end;
 
+    // Otherwise the reference would have to convert times as well. RangeAudit and PauseTrials check such logs.
+    private readonly bool _hasTrueTimes;
+
     private PastAudit(Cluster cluster)
     {
         (_applied, _situations) = (cluster.Context.Applied, cluster.Context.Invariants.Situations);
         _random = cluster.Context.Random.Fork();
         _end = cluster.Context.Invariants.Committed.Last;
-        _sources =
-        [
-            .. from node in cluster.Nodes
-               where node is { IsRetired: false, IsImpaired: false, IsDamaged: false, Process.IsUp: true }
-               select new ModelSource(node.Name, node.Storage, node.Process!.View.Extent!, _random),
-            .. from logger in cluster.Loggers
-               where logger is { IsImpaired: false, IsDamaged: false, Process.View.Extent: not null }
-               select new ModelSource(logger.Name, logger.Storage, logger.Process!.View.Extent!, _random),
-        ];
+        _sources = ModelSource.Of(cluster.Nodes, cluster.Loggers, _random);
+        _hasTrueTimes = Array.TrueForAll(_sources, source => !source.TellsOfClockTrouble());
         _keys = [.. _applied.Order.Select(one => KeyOf(one.Index)).OfType<ByteString>().Distinct()];
     }
 
@@ -63,10 +59,10 @@ internal sealed class PastAudit
             // The sources grow from question to question, and often end before an outcome.
             Array.ForEach(_sources, source => source.ShowUpTo(index + 2));
             CheckState(reference, Moment.FromIndex(index), timeMicros, mayBeBehind: true);
-            long latestMicros = reference.Next?.TimeMicros ?? timeMicros + 5_000_000;
+            long latestMicros = reference.Next?.TimeMicros ?? timeMicros;
             ulong spanMicros = (ulong)Math.Max(1, latestMicros - timeMicros);
             long laterMicros = latestMicros - (long)(_random.NextBits() % spanMicros);
-            if (laterMicros > timeMicros)
+            if (laterMicros > timeMicros && _hasTrueTimes)
                 CheckState(reference, Moment.TimeOf(laterMicros), laterMicros, mayBeBehind: true);
         }
         Array.ForEach(_sources, source => source.ShowUpTo(ulong.MaxValue));

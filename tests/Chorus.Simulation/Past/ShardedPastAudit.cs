@@ -44,12 +44,7 @@ internal sealed class ShardedPastAudit
         }
     }
 
-    private ModelSource[] SourcesOf(SimulatedGroup group) =>
-    [
-        .. from node in @group.Nodes
-           where node.Process is { IsUp: true }
-           select new ModelSource(node.Name, node.Storage, node.Process!.View.Extent!, _random),
-    ];
+    private ModelSource[] SourcesOf(SimulatedGroup group) => ModelSource.Of(group.Nodes, [], _random);
 
     private void Check(long timeMicros)
     {

@@ -1,3 +1,4 @@
+using Chorus.Common.Protocol;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.KafkaGroups;
 using Chorus.Simulation.Nodes;
@@ -64,6 +65,8 @@ internal sealed class ShardedRun
     {
         // A restore ends every subscription.
         StoreSubscriber? subscriber = _operator.Restores ? null : new StoreSubscriber(_store);
+        if (_kind == RunKind.Sharded && !_operator.Restores && _store.World.Run.Has("ranges", 0.5))
+            _ = new Past.RangeAudit(_store.World, () => _store.Layout, LogOf);
         KafkaGroupWorkload? kafka = _kind == RunKind.KafkaGroups ? new(_store, _machines) : null;
         Task<StoreClient>[] clients = [.. (kafka is null ? _machines : _machines[..1]).Select(RunClientAsync)];
         Task[] actors = [.. clients, _operator.RunAsync(() => _isOver)];
@@ -89,6 +92,12 @@ internal sealed class ShardedRun
         _store.Await("the subscriber gets all changes", () => subscriber?.HasAll != false);
         subscriber?.Check();
         Past.ShardedPastAudit.Run(_store);
+    }
+
+    private Past.AuditedLog LogOf(ShardGroup? named)
+    {
+        SimulatedGroup group = named is null ? _store.Home : _store.GroupOf(named.ClusterId);
+        return new Past.AuditedLog(group.Context, group.Nodes, []);
     }
 
     // After a restore, a group that has left may name only clusters that are gone.

@@ -1,9 +1,11 @@
+using Chorus.Common.Client;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Disk;
 using Chorus.Simulation.Faults;
 using Chorus.Simulation.Nodes;
+using Chorus.Simulation.Past;
 using Chorus.Simulation.World;
 using Google.Protobuf;
 
@@ -23,6 +25,9 @@ internal sealed class PauseTrials(Cluster cluster, TimerWorkload workload, Actio
     // Every voter has then heard the present clocks of the others, and has seen them confirmed.
     private const long HearingMicros = 5_000_000;
 
+    // More than the notes may be off.
+    private const long ToleranceMicros = 2_500_000;
+
     private readonly SeededRandom _random = cluster.Context.Run.Random("course of a pause");
 
     private SimulatedNode[] Voters => [.. cluster.Nodes.Where(node => !node.IsRetired && IsVoter(node))];
@@ -33,7 +38,10 @@ internal sealed class PauseTrials(Cluster cluster, TimerWorkload workload, Actio
     {
         Publish();
         workload.Pass(HearingMicros);
-        _random.Pick<Action>([Sleep, Sleep, CorrectLate, SetLeaderClockAhead, TrustAfterHoliday, RestartOnTightDisk])();
+        _random.Pick<Action>([
+            Sleep, Sleep, CorrectLate, SetLeaderClockAhead, ReturnFromHoliday, ReturnFromHoliday, RestartOnTightDisk,
+            AskAcrossSteps, AskAcrossSteps,
+        ])();
     }
 
     private void Sleep()
@@ -79,21 +87,30 @@ internal sealed class PauseTrials(Cluster cluster, TimerWorkload workload, Actio
         RequireTime(beforeMicros, "one wrong clock does not move the log's time");
     }
 
-    private void TrustAfterHoliday()
+    private void ReturnFromHoliday()
     {
+        // A timer that the jump would fire makes the cluster wait for its operator.
+        bool needsOperator = _random.Chance(0.5);
+        if (needsOperator)
+        {
+            TopicStep timer = MessageStep(1);
+            (timer.Kind, timer.Timer) = (TopicStep.Types.Kind.Schedule, new() { Name = "t", DelayMicros = Night });
+            workload.Write(timer);
+        }
         long beforeMicros = Publish();
+        bool HasJumped() => cluster.Leader?.Process!.Replica.Context.Log.LastTimeMicros > beforeMicros + Night;
+
         MachineSleeps.Sleep(cluster, Holiday, _random);
         workload.Pass(HearingMicros);
-        // A single voter refuses to publish with such a lag.
-        if (Voters.Length > 1)
-            RequireTime(beforeMicros, "a step of over three days is not believed");
+        if (needsOperator && HasJumped())
+            throw new Violation("a step of over three days fires no timer unasked", "the time has jumped");
 
         cluster.Context.Invariants.MayTimeJump = true;
         workload.Await(() =>
         {
-            cluster.Leader?.Process!.Replica.Context.Time.TrustsClocks = true;
-            bool hasJumped = cluster.Leader?.Process!.Replica.Context.Log.LastTimeMicros > beforeMicros + Night;
-            return hasJumped ? null : "the time does not jump at the operator's request";
+            if (needsOperator)
+                cluster.Leader?.Process!.Replica.Context.Time.TryAcceptLag(Holiday);
+            return HasJumped() ? null : "the time does not jump over a holiday";
         });
         // The record of the jump may or may not have left the leader.
         foreach (SimulatedNode node in _random.Chance(0.5) ? Voters : [cluster.Leader!])
@@ -105,6 +122,42 @@ internal sealed class PauseTrials(Cluster cluster, TimerWorkload workload, Actio
         workload.Pass(1_000_000);
         if (Stored.Partitions[0].First > 0)
             throw new Violation("a jump over a lag ages no message", $"those before {Stored.Partitions[0].First} went");
+    }
+
+    // All clocks agree, so it is known which writes came before each time, also while the log's time is wrong.
+    private void AskAcrossSteps()
+    {
+        List<(Moment Time, ulong Before, ulong After)> moments = [];
+        for (int i = 0; i < 3; i++)
+        {
+            MachineSleeps.Sleep(cluster, _random.Pick([-10 * Minute, Minute / 6, 15 * Minute, Night]), _random);
+            workload.Pass(HearingMicros);
+            Publish();
+            ulong before = cluster.Context.Applied.Order[^1].Index;
+            workload.Pass(ToleranceMicros);
+            Moment time = Moment.TimeOf(Voters[0].Clock.UnixMicros);
+            workload.Pass(ToleranceMicros);
+            ulong after = cluster.Context.Invariants.Committed.Last + 1;
+            Publish();
+            moments.Add((time, before, after));
+        }
+        converge();
+        ModelSource[] sources = ModelSource.Of(cluster.Nodes, cluster.Loggers, _random);
+        var reader = new PastReader(new ModelServers(null, _ => (cluster.Context.Invariants.Committed.Last, sources)));
+        foreach ((Moment time, ulong before, ulong after) in moments)
+        {
+            try
+            {
+                ulong next = reader.FindIndexAsync([], time, default).GetAwaiter().GetResult();
+                if (next <= before || next > after)
+                    throw new Violation("a time is that of the clocks", $"{time} is at {next}, not {before}..{after}");
+                cluster.Context.Invariants.Situations.Note(Situation.TimeFoundAfterStep);
+            }
+            catch (PastException error) when (error.Error is PastError.NotKept or PastError.UncertainTime)
+            {
+                // The log is cut, or the clocks have shown that time twice.
+            }
+        }
     }
 
     private void RestartOnTightDisk()
@@ -146,14 +199,19 @@ internal sealed class PauseTrials(Cluster cluster, TimerWorkload workload, Actio
     // Returns the time of the record.
     private long Publish(int valueBytes = 1)
     {
+        workload.Write(MessageStep(valueBytes));
+        return workload.Ledger.TimeMicros;
+    }
+
+    private static TopicStep MessageStep(int valueBytes)
+    {
         var message = new TopicMessage { Value = ByteString.CopyFrom(new byte[valueBytes]) };
-        workload.Write(new TopicStep
+        return new TopicStep
         {
             Kind = TopicStep.Types.Kind.Publish,
             Topic = Topic,
             Partition = 0,
             Messages = new TopicMessages { Messages = { message } }.ToByteString(),
-        });
-        return workload.Ledger.TimeMicros;
+        };
     }
 }

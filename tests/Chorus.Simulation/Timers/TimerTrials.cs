@@ -93,7 +93,7 @@ internal sealed class TimerTrials(Cluster cluster, TimerWorkload workload)
         long sentMicros = cluster.Context.Events.Now;
         Set(new TimerStep { Name = Held, DelayMicros = DelayMicros });
         cluster.Context.Invariants.MayTimeJump = true;
-        cluster.Leader?.Process!.Replica.Context.Time.TrustsClocks = true;
+        cluster.Leader?.Process!.Replica.Context.Time.TryAcceptLag(2 * LagMicros);
         AwaitFired(Held);
         // The simulated clocks drift.
         if (cluster.Context.Events.Now - sentMicros < DelayMicros * 0.9)

@@ -143,6 +143,8 @@ internal sealed class TimerWorkload
         bool lacksZone = refusal.Code == Code.BadRequest && refusal.Message.Contains(Zone, StringComparison.Ordinal);
         _cluster.Context.Invariants.Situations.NoteIf(isAtQuota, Situation.TimerRefusedAtQuota);
         _cluster.Context.Invariants.Situations.NoteIf(lacksZone, Situation.TimerRefusedForZone);
-        return isAtQuota || lacksZone;
+        // Several steps of the clocks can add up to a lag that is not believed.
+        bool lags = refusal.Code == Code.Refused && refusal.Payload.Span.SequenceEqual(RefusalReason.ClockLag);
+        return isAtQuota || lacksZone || lags;
     }
 }

@@ -6,6 +6,7 @@ using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
+using Chorus.Common.Past;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
@@ -84,9 +85,9 @@ public sealed class BackupTests : IDisposable
         Assert.Equal(first.FetchedSnapshot, before.Last.Index);
         ReplayedState last = StateReplay.Run(Folder("backup"), first.Last, false, default);
         Assert.Equal(first.State.Store.Digest, last.Store.Digest);
-        var time = new LogPoint(null, first.State.Last.TimeMicros + 1, "then");
+        Moment time = Moment.TimeOf(first.State.Last.TimeMicros + 1);
         ChorusException gap =
-            Assert.Throws<ChorusException>(() => time.LastBeforeTime(LogFolder.Open(Folder("backup"))));
+            Assert.Throws<ChorusException>(() => FolderMoments.FindState(LogFolder.Open(Folder("backup")), time));
         Assert.Contains($"-to {first.Last}", gap.Cure, StringComparison.Ordinal);
     }
 

@@ -119,9 +119,9 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
     }
 
     [Fact]
-    public void A_restore_to_a_time_finds_a_lag_in_objects_that_its_state_does_not_need()
+    public void A_restore_to_a_time_needs_the_notes_in_later_objects_and_a_mark_beyond_the_last()
     {
-        SampleLog.Write(Folder("log"), 12, note: new TimeNote(0, PauseJumps.None, ClocksAheadMicros: 600_000_000));
+        SampleLog.Write(Folder("log"), 12, note: new TimeNote(0, PauseJumps.None, ClocksAheadMicros: -8_000_000));
         LogFolder log = LogFolder.Open(Folder("log"));
         using var root = new S3Bucket(_address, Key, default);
         new ClusterEntry(log.Extent.ClusterId).Register(root, stateBase: "");
@@ -129,17 +129,18 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         folder.PutMessage(BaseObject.Empty.Key, new ExtentList());
         using var reader = new LogReader(log.Storage);
         var walk = new LogWalk(reader, log.Extent, log.Extent.First, log.Extent.Limit.Index.Next);
-        LogObject last = default;
         while (walk.Read())
         {
-            last = LogObject.Of(walk.Record, walk.Header.Index.Value)!.Value;
+            LogObject last = LogObject.Of(walk.Record, walk.Header.Index.Value)!.Value;
             folder.Put(last.Key, walk.Record.ToArray());
         }
-        string[] flags = ["-to", "2023-11-14T22:13:25Z", "-dry-run"];
+        string[] twice = ["-to", "2023-11-14T22:13:29Z", "-dry-run"];
+        string[] later = ["-to", "2023-11-14T22:20:00Z", "-dry-run"];
 
-        Assert.Contains("10 minutes behind the clocks", Restore(ExitCodes.Ok, flags).Error);
-        folder.Put(last.Key, new byte[last.Bytes]);
-        Assert.Contains("some records cannot be read", Restore(ExitCodes.Ok, flags).Error);
+        Assert.Contains("between the indexes 8 and 12", Restore(ExitCodes.Failed, twice).Error);
+        Assert.Contains("write -to 12", Restore(ExitCodes.Failed, later).Error);
+        folder.Put(CompleteMark.Name, new CompleteMark(new(12), SampleLog.StartMicros + 400_000_000).Encode());
+        Assert.Contains("at index 12", Restore(ExitCodes.Ok, later).Out);
     }
 
     [Fact]
@@ -536,7 +537,7 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
             Variable = Variable,
         };
         using var restore = new BucketRestore(_address, null, null, terminal, interrupt.Token);
-        string folder = restore.Download(null, Folder("b"), allowsMissing: false);
+        string folder = restore.Download(null, Folder("b"), allowsMissing: false).Folder;
         restore.CreateHeir(StateReplay.Run(folder, null, withUncommitted: false, default), Guid.NewGuid());
         Assert.Single(Inheritance.HeirsOf(root, lost));
 

@@ -69,14 +69,19 @@ public sealed class RestoreCommandTests : IDisposable
     [Theory]
     [InlineData("2023-11-14T22:13:30Z", 9, "")]
     [InlineData("2023-11-14T22:13:30.000001Z", 10, "")]
-    [InlineData("1h", 20, "ends before 1h")]
-    [InlineData("2023-11-14", null, "no state from before")]
+    [InlineData("2023-11-14T22:13:40.000001Z", 20, "")]
+    [InlineData("2023-11-14T22:15:00Z", 20, "")]
+    [InlineData("2023-11-14T22:15:01Z", null, "complete only up to 2023-11-14T22:15:00.000000Z")]
+    [InlineData("now", null, "write -to 20")]
+    [InlineData("2999-01-01T00:00Z", null, "write -to 20")]
+    [InlineData("2023-11-14T00:00Z", null, "no state from before")]
     public void A_time_restores_the_state_just_before_it(string time, int? index, string message)
     {
         string folder = Path.Combine(_program.Folder, "log");
         using (NodeDirectory directory = NodeDirectory.Open(folder, "log0", isObserver: true))
             directory.SetCluster(new Guid("00112233-4455-6677-8899-aabbccddeeff"));
         SampleLog.Write(folder, 20, commit: 20);
+        new CompleteMark(new(20), SampleLog.StartMicros + 100_000_000).Store(new PosixStorage(folder));
 
         int code = _program.Run("restore", "log", "-to", time, "-data", "new", "-id", "n0", "-dry-run", "-o", "json");
 
@@ -85,15 +90,15 @@ public sealed class RestoreCommandTests : IDisposable
     }
 
     [Theory]
-    [InlineData(150, 600, 0, "10 minutes behind the clocks")]
-    [InlineData(50, 600, 0, "10 minutes behind the clocks")]
-    [InlineData(150, -5, 0, "5 seconds ahead of the clocks")]
-    [InlineData(90, 0, 1800, "jumped over a pause of 30 minutes")]
-    [InlineData(110, 0, 1800, null)]
-    [InlineData(30, 600, 0, null)]
-    [InlineData(170, 600, 0, null)]
-    public void A_restore_to_a_time_warns_if_the_records_around_it_may_bear_wrong_times(
-        int second, int aheadSeconds, int jumpSeconds, string? warning)
+    [InlineData(50, 600, 0, "at index 49:")]
+    [InlineData(740, 600, 0, "at index 149:")]
+    [InlineData(690, 600, 0, "between the indexes 89 and 99")]
+    [InlineData(135, -5, 0, "at index 134:")]
+    [InlineData(80, -50, 0, "between the indexes 79 and 122")]
+    [InlineData(90, 0, 30, "between the indexes 59 and 89")]
+    [InlineData(110, 0, 30, "at index 109:")]
+    public void A_restore_goes_by_the_clocks_or_names_the_indexes_between_which_the_time_lies(
+        int second, int aheadSeconds, int jumpSeconds, string outcome)
     {
         const long Second = 1_000_000;
         const long NoteMicros = SampleLog.StartMicros + (100 * Second);
@@ -107,9 +112,8 @@ public sealed class RestoreCommandTests : IDisposable
 
         int code = _program.Run("restore", "log", "-to", time, "-data", "new", "-id", "n0", "-dry-run");
 
-        Assert.Equal(ExitCodes.Ok, code);
-        Assert.Contains($"at index {second - 1}:", _program.Out, StringComparison.Ordinal);
-        Assert.Matches(warning is null ? "^$" : $"^warning: .*{warning}.*Logger dump", _program.Error);
+        Assert.Equal(outcome.StartsWith("at") ? ExitCodes.Ok : ExitCodes.Failed, code);
+        Assert.Contains(outcome, _program.Out + _program.Error, StringComparison.Ordinal);
     }
 
     [Fact]

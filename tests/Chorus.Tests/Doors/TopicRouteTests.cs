@@ -205,7 +205,7 @@ public sealed class TopicRouteTests(DoorServers servers) : IDisposable
             values.AddRange(ValuesOf(page = await AskAsync($"GET retried/messages?limit=3&from={page["cursor"]}")));
         Assert.Equal(Enumerable.Range(0, 23), values.Select(int.Parse).Order());
         Assert.Equal(23, ValuesOf(await AskAsync("GET retried/messages?from=2001-01-01T01:00:00+01:00")).Length);
-        Assert.Empty(ValuesOf(await AskAsync("GET retried/messages?from=2999-01-01")));
+        Assert.Empty(ValuesOf(await AskAsync("GET retried/messages?from=now")));
     }
 
     [Fact]

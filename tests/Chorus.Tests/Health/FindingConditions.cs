@@ -99,6 +99,7 @@ internal static class FindingConditions
         ["disk_slow"] = scene => scene.Logger = scene.Logger! with { SlowFlushMicros = 2 * Second },
         ["link_slow"] = scene => scene.Member("b").SlowRoundTripMicros = 200_000,
         ["certificate_expires"] = ExpireSoon,
+        ["clocks_unconfirmed"] = scene => scene.Leader.AddDetails(new ServerDetails { RefusingLagMs = 400_000_000 }),
         ["log_time_differs"] = scene => scene.Replicas.Values.ToList().ForEach(one => one.ClockAheadMs = -90_000),
         ["clock_differs"] = scene => scene.Follower.ClockAheadMs = 4_000,
         ["limit_reached"] = scene => scene.Follower.ReachedLimits["it had too many groups"] = "Delete some",

@@ -21,7 +21,7 @@ public sealed class DumpTests : IDisposable
         SampleLog.Write(_directory.Path, 10);
         ToolRun run = ToolRun.Of("dump", _directory.Path, "-from", "2030-01-31T12:00:00Z");
         Assert.Equal((0, ""), (run.Code, run.Output));
-        Assert.Contains("all records are older than 2030-01-31T12:00:00Z", run.Error, StringComparison.Ordinal);
+        Assert.Contains("all records are older than 2030-01-31T12:00:00", run.Error, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -159,9 +159,9 @@ public sealed class DumpTests : IDisposable
     }
 
     [Theory]
-    [InlineData(2, "-from: '0' is not an index", "-from", "0")]
-    [InlineData(2, "-to: 'x' is not an index", "-to", "x")]
-    [InlineData(2, "-from 5 is after -to 4. Swap them", "-from", "5", "-to", "4")]
+    [InlineData(2, "-from: '0' is not a time. Write an index of 1 or more", "-from", "0")]
+    [InlineData(2, "-to: 'x' is not a time. Write an index", "-to", "x")]
+    [InlineData(2, "the range begins at 5, after its end. Swap them", "-from", "5", "-to", "4")]
     [InlineData(2, "-kind: unknown kind 'set'", "-kind", "set")]
     [InlineData(2, "-o: unknown format 'xml'", "-o", "xml")]
     [InlineData(2, "unknown flag '-form'; did you mean '-from'?", "-form", "1")]

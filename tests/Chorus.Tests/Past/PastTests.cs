@@ -120,7 +120,7 @@ public sealed class PastTests : IDisposable
         await store.SetAsync("other", "1");
         PastChange[] changes = await store.HistoryAsync("k").ToArrayAsync();
         await using var client = new KvClient(Waiting.PatientOptions(replica.ClientAddress));
-        PastSources log = await new PastServers(client.Routed).OpenAsync(null, [], null, default);
+        PastSources log = await new PastServers(client.Routed).OpenAsync(null, [], default);
         logger.WaitFor("log0", log.End);
 
         // In the fetch of a topic, the field with the number of this index is a size, which the client may lower.

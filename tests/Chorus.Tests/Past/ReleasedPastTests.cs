@@ -37,12 +37,9 @@ public sealed class ReleasedPastTests : IDisposable
 
     private sealed class FolderServers(LogFolder folder) : IPastServers
     {
-        public TimeProvider Time => TimeProvider.System;
-
         public ValueTask<PastStore> FindStoreAsync(CancellationToken cancellation) => default;
 
-        public ValueTask<PastSources> OpenAsync(
-            ShardGroup? group, byte[] key, Moment? until, CancellationToken cancellation)
+        public ValueTask<PastSources> OpenAsync(ShardGroup? group, byte[] key, CancellationToken cancellation)
         {
             var view = new LogView();
             view.Show(folder.Extent);
@@ -52,7 +49,10 @@ public sealed class ReleasedPastTests : IDisposable
                 Response response = log.Answer(query);
                 return new(new ClientResult(response.Code, response.Payload.Memory, 0, response.Message, ""));
             });
-            return new(new PastSources(Guid.Empty, folder.Extent.Limit.Index.Value, [source], Time));
+            return new(new PastSources(Guid.Empty, folder.Extent.Limit.Index.Value, [source], TimeProvider.System)
+            {
+                AskEnd = (_, _) => throw new NotSupportedException(),
+            });
         }
     }
 }

@@ -4,8 +4,9 @@ namespace Chorus.Common.Client;
 
 /// <summary>The flags, parameters or JSON fields that turn a publish into a timer, as a user wrote them.</summary>
 /// <param name="textOf">The text for one of <see cref="Names"/>; null if it is not given.</param>
+/// <param name="times">Reads a date.</param>
 /// <param name="mark">What stands before such a name in an error, such as a dash.</param>
-internal sealed class TimerFields(Func<string, string?> textOf, string mark = "")
+internal sealed class TimerFields(Func<string, string?> textOf, MomentText times, string mark = "")
 {
     /// <summary>Their names.</summary>
     public static readonly string[] Names = ["after", "at", "cron", "zone", "timer"];
@@ -21,7 +22,7 @@ internal sealed class TimerFields(Func<string, string?> textOf, string mark = ""
         {
             return AreGiven ? ReadSchedule().ToTimer(publish, textOf("timer")) : publish;
         }
-        catch (ArgumentException error)
+        catch (Exception error) when (error is ArgumentException or PastException)
         {
             throw JsonFields.Invalid(error.Message);
         }
@@ -47,11 +48,10 @@ internal sealed class TimerFields(Func<string, string?> textOf, string mark = ""
             : throw JsonFields.Invalid(
                 $"{mark}after must be a duration of up to 100 years in ms, s, m, h, d or w, such as 90s, 1h30m or 7d");
 
-    private TimerSchedule ReadTime(string text) => TimeText.Time(text) is { } time && time >= DateTimeOffset.UnixEpoch
-        ? TimerSchedule.At(time)
-        : throw JsonFields.Invalid(
-            $"{mark}at must be a date and time such as 2030-01-31T12:00:00Z, or a Unix time such as @1896091200, "
-            + $"and {ByteText.Show(text)} is neither");
+    private TimerSchedule ReadTime(string text) =>
+        times.Date($"{mark}at", text) is var time && time >= DateTimeOffset.UnixEpoch
+            ? TimerSchedule.At(time)
+            : throw JsonFields.Invalid($"{mark}at must not lie before 1970");
 
     private TimerSchedule ReadCron(string cron, string? zone)
     {

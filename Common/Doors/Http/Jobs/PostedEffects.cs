@@ -112,7 +112,7 @@ internal static class PostedEffects
             step.Partition = (uint)partition;
             step.KnowsPartitioner = posted.Message.HasKey;
         }
-        var timer = new TimerFields(field => TimerTextOf(item, field));
+        var timer = new TimerFields(field => TimerTextOf(item, field), MomentText.Sent);
         // JavaScript writes NaN and an invalid date as null, and the message would be published at once.
         if (!timer.AreGiven && (item.TryGetProperty("after", out _) || item.TryGetProperty("at", out _)))
             throw JsonFields.Invalid("after or at is null; leave it out to publish at once");

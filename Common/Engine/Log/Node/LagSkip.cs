@@ -3,8 +3,8 @@ using System.Buffers.Binary;
 namespace Chorus.Common.Log;
 
 /// <summary>
-/// The time to which the log has last jumped over a lag, as with <c>-trust-clock</c>. Records from before it bear times
-/// that are too old by an unknown amount, so retention counts their age from the jump.
+/// The time to which the log has last jumped over a lag. Records from before it may bear times that are too old, so
+/// retention counts their age from the jump.
 /// </summary>
 /// <remarks>
 /// It is not part of the replicated state: it only makes leaders and Loggers remove data later. A leader announces it

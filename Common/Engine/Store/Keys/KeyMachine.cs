@@ -91,12 +91,14 @@ internal sealed class KeyMachine(KvStore store, ISlots slots, KvStateMachineOpti
         return place < 0 ? 0 : store.Entries.ReadAttributes(place).ExpiresMs;
     }
 
-    /// <summary>Counts the keys that have expired at a time, up to a limit.</summary>
+    /// <summary>Counts the users' keys that have expired at a time. The limit stands for any higher number.</summary>
     public int CountDue(long timeMicros, int countMax)
     {
         var due = new List<int>();
         store.FindDue(timeMicros, countMax, due);
-        return due.Count;
+        return due.Count < countMax
+            ? due.Count(place => !store.Entries.KeyAt(place).StartsWith(MarkerKeys.Prefix))
+            : countMax;
     }
 
     /// <summary>Adds the commands that remove expired keys.</summary>

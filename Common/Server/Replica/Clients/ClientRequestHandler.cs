@@ -21,6 +21,7 @@ internal sealed class ClientRequestHandler(
     private const int ChangeField = Request.ChangeMembersFieldNumber;
     private const int TransferLeadershipField = Request.TransferLeadershipFieldNumber;
     private const int ChangeFaultsField = Request.ChangeFaultsFieldNumber;
+    private const int AcceptClocksField = Request.AcceptClocksFieldNumber;
     private const int ReadsField = Request.ReadsFieldNumber;
     private const int ChangeSessionField = Request.ChangeSessionFieldNumber;
     private const int SessionField = Request.SessionFieldNumber;
@@ -189,7 +190,7 @@ internal sealed class ClientRequestHandler(
             Read(target, body, reads == 0 ? _options.Reads : (ReadMode)Math.Min(reads, int.MaxValue));
         else if (field == StatusField)
             Describe(target, body);
-        else if (field is RemoveMemberField or ChangeField or TransferLeadershipField or ChangeFaultsField)
+        else if (IsOperation(field))
             _operations.Add((target, field, body.ToArray()));
         else if (field == ChangeSessionField)
             ChangeSession(target, body);
@@ -215,8 +216,11 @@ internal sealed class ClientRequestHandler(
     }
 
     private static bool IsBody(int field) =>
-        field is WriteField or ReadField or StatusField or RemoveMemberField or ChangeField
-            or TransferLeadershipField or ChangeSessionField or ChangeFaultsField or Request.WatchFieldNumber;
+        field is WriteField or ReadField or StatusField or ChangeSessionField or Request.WatchFieldNumber
+        || IsOperation(field);
+
+    private static bool IsOperation(int field) =>
+        field is RemoveMemberField or ChangeField or TransferLeadershipField or ChangeFaultsField or AcceptClocksField;
 
     private bool TryTake(in ReplyTarget target)
     {

@@ -11,8 +11,8 @@ namespace Chorus.Common.Replica;
 /// </summary>
 internal sealed class FullDiskPolicy(
     ReplicaOptions options, RaftNode node, RecordLog log, VoterResources voters, DiskPressure? pressure,
-    LeadershipTransferHandler transfers, Proposals proposals, Responder responder, LogClock time,
-    ReplicaCounters counters, ILogger logger)
+    LeadershipTransferHandler transfers, TimeNotes notes, Responder responder, ReplicaCounters counters,
+    ILogger logger)
 {
     private const string OwnDiskFull = "the leader's disk is full";
     private const string Cure = "Make room on the disk, or enlarge it; writes resume without a restart";
@@ -62,7 +62,7 @@ internal sealed class FullDiskPolicy(
         {
             // Snapshots differ in their index, and the log is cut after the older of two.
             if (pressure is not null && pressure.TakeNeedForEntry())
-                proposals.Append(RecordKind.NoOp, time.NowMicros, default);
+                notes.AppendEmpty();
             if (nowMicros - _leadsWithRoomAtMicros >= ReportsMicros && nowMicros >= _transferAtMicros)
                 HandOver(nowMicros);
         }

@@ -80,6 +80,11 @@ internal sealed class StatusReport(
             CommitsHang = slow.CommitsHang,
             ElectionTimeoutMs = (ulong)(_node.ElectionTimeoutTicks * _options.TickMicros / 1_000),
         };
+        if (_node.Role == Role.Leader)
+        {
+            status.ClocksMicros = replica.TimeNotes.ClocksAt(replica.Time.NowMicros);
+            status.LogLagMs = (replica.Time.LagMicros ?? 0) / 1_000;
+        }
         DescribeHang(status);
         status.OpenPorts.AddRange(_options.OpenPorts);
         _options.AddToStatus?.Invoke(status);

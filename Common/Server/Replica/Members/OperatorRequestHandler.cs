@@ -6,12 +6,12 @@ using Google.Protobuf;
 namespace Chorus.Common.Replica;
 
 /// <summary>
-/// Takes what operators ask of a cluster: changes of the members, another leader. The leader decides; any other member
-/// passes the request on to it and brings back its answer.
+/// Takes what operators ask of a cluster: changes of the members, another leader, a jump of the time. The leader
+/// decides; any other member passes the request on to it and brings back its answer.
 /// </summary>
 internal sealed class OperatorRequestHandler(
     RaftNode node, MembershipChangeHandler membership, LeadershipTransferHandler leadership, Forwarding forwarding,
-    MemberSurvey survey, PeerLink link, Func<byte[], Response>? faults = null)
+    MemberSurvey survey, PeerLink link, LogClock time, Func<byte[], Response>? faults = null)
 {
     private static readonly Response NoFaults = new()
     {
@@ -111,6 +111,8 @@ internal sealed class OperatorRequestHandler(
             answer(OperatorAnswer.NotLeader);
         else if (request.BodyCase == Request.BodyOneofCase.TransferLeadership)
             leadership.Begin(new NodeId(request.TransferLeadership.Target), answer);
+        else if (request.BodyCase == Request.BodyOneofCase.AcceptClocks)
+            answer(AcceptClocks(request.AcceptClocks));
         else if (membership.Postpones(() => Decide(request, done), answer))
             return;
         else if (!membership.NeedsOtherLeader(ChangesOf(request), out NodeId successor))
@@ -121,6 +123,17 @@ internal sealed class OperatorRequestHandler(
             // The leader does not take its own vote away: it hands over, and its successor is asked for the change.
             leadership.Begin(
                 successor, outcome => answer(outcome.Code == Code.Ok ? OperatorAnswer.NotLeader : outcome));
+    }
+
+    private OperatorAnswer AcceptClocks(AcceptClocks request)
+    {
+        long seenMicros = (long)Math.Min(request.LagMs, long.MaxValue / 2_000) * 1_000;
+        // A member that has passed the request on would take an empty response for none.
+        return time.TryAcceptLag(seenMicros)
+            ? new OperatorAnswer(Code.Ok, Payload: "accepted")
+            : new OperatorAnswer(
+                Code.Refused, "the clocks have stepped further meanwhile, or too few of them are known",
+                "Check the clocks of the voters, and run this again");
     }
 
     private void Change(IReadOnlyCollection<MemberChange> changes, Action again, Action<OperatorAnswer> answer)
@@ -144,7 +157,8 @@ internal sealed class OperatorRequestHandler(
     private static Request? Parse(ReadOnlySpan<byte> bytes) =>
         Request.Parser.ParseOrNull(bytes) is { } request
         && request.BodyCase is Request.BodyOneofCase.RemoveMember or Request.BodyOneofCase.ChangeMembers
-            or Request.BodyOneofCase.TransferLeadership or Request.BodyOneofCase.Status ? request : null;
+            or Request.BodyOneofCase.TransferLeadership or Request.BodyOneofCase.AcceptClocks
+            or Request.BodyOneofCase.Status ? request : null;
 
     private static Request? Parse(int field, ReadOnlySpan<byte> body) => field switch
     {
@@ -154,6 +168,8 @@ internal sealed class OperatorRequestHandler(
             new Request { ChangeMembers = change },
         Request.TransferLeadershipFieldNumber when TransferLeadership.Parser.ParseOrNull(body) is { } transfer =>
             new Request { TransferLeadership = transfer },
+        Request.AcceptClocksFieldNumber when Protocol.AcceptClocks.Parser.ParseOrNull(body) is { } clocks =>
+            new Request { AcceptClocks = clocks },
         _ => null,
     };
 }

@@ -17,11 +17,6 @@ namespace Chorus.Common.Replica;
 /// </remarks>
 internal sealed class LogClock
 {
-    /// <summary>
-    /// The time runs faster or slower than it passes by one part in so many while it differs from the wall clocks.
-    /// </summary>
-    public const int CorrectionPart = 4;
-
     /// <summary>From this difference on the node says that its clock and the log's time differ.</summary>
     public const long DifferenceMaxMicros = 60_000_000;
 
@@ -40,8 +35,11 @@ internal sealed class LogClock
     /// </summary>
     public const long PauseMicrosMax = 3 * DayMicros;
 
-    /// <summary>The largest lag with which a single voter serves everything. Short pauses leave less.</summary>
+    /// <summary>The largest lag with which the replicas serve everything. Short pauses leave less.</summary>
     public const long ServedLagMicrosMax = 3_600_000_000;
+
+    /// <summary>The largest lag that the leader skips by itself, if nothing expires or fires by that.</summary>
+    public const long HarmlessLagMicrosMax = 30 * DayMicros;
 
     // The clocks of others seem behind by the travel time of their messages. So where the node's own clock is this
     // close to the majority's time, it is taken as the more exact one: to jump to, and to be drawn towards.
@@ -81,6 +79,9 @@ internal sealed class LogClock
     private bool _led;
     private bool _hasMarkedBoot;
 
+    // The largest lag that the next round skips, if this node leads then.
+    private long _acceptedLagMicros;
+
     // On the monotonic clock: when the own clock has stepped, until the others are heard; and when a majority has.
     private long? _ownStepAt;
     private long? _majorityStepAt;
@@ -99,11 +100,6 @@ internal sealed class LogClock
     /// <summary>The wall clocks of the voters.</summary>
     public VoterClocks Voters { get; }
 
-    /// <summary>
-    /// Whether the operator vouches for the voters' clocks: the time then jumps to them when this node first leads.
-    /// </summary>
-    public bool TrustsClocks { get; set; }
-
     /// <summary>For how long messages from before a pause may still arrive after it: the election timeout.</summary>
     public Func<long> InFlightMicros { get; set; } = () => TravelMicrosMax;
 
@@ -120,34 +116,42 @@ internal sealed class LogClock
     /// <summary>The last large jump that this process has made or followed; zero if there was none.</summary>
     public TimeJump LastJump { get; private set; }
 
-    /// <summary>Whether this process has jumped over a lag (<see cref="LagSkip"/>).</summary>
-    public bool HasSkippedLag { get; private set; }
+    /// <summary>How often this process has jumped over a lag (<see cref="LagSkip"/>).</summary>
+    public int LagSkips { get; private set; }
 
     /// <summary>
     /// How far the time is behind the clocks of a majority; 0 for up to a minute, and null if fewer clocks are known.
     /// </summary>
     public long? LagMicros { get; private set; }
 
-    /// <summary>
-    /// How far the time is behind a single voter's clock, if that exceeds <see cref="ServedLagMicrosMax"/>; else 0.
-    /// </summary>
+    /// <summary>The same if it exceeds <see cref="ServedLagMicrosMax"/>; else 0.</summary>
     public long UnconfirmedLagMicros
     {
         get
         {
-            if (!Voters.IsAlone)
+            if (LagMicros <= ServedLagMicrosMax)
                 return 0;
-            // Stale reads are answered before the first look at the clock.
-            long lagMicros = LagMicros ?? _clock.UnixMicros - NowMicros;
-            return lagMicros > ServedLagMicrosMax ? lagMicros : 0;
+            // Reads are answered before the first look at the clocks, and between the leader's jump and the next look.
+            return ClocksAheadMicros is { } lagMicros and > ServedLagMicrosMax ? lagMicros : 0;
         }
     }
 
     /// <summary>
-    /// How far the clocks of a majority were ahead of the time at the last look; negative if they were behind it, and 0
-    /// if fewer clocks are known.
+    /// How far the clocks of a majority are ahead of the time, going by the last look at them. It is negative if they
+    /// are behind it, and null if fewer clocks are known.
     /// </summary>
-    public long ClocksAheadMicros { get; private set; }
+    public long? ClocksAheadMicros
+    {
+        get
+        {
+            // A node that was elected just after its start has heard the clocks, but has not looked at them yet.
+            if ((_aim ?? FindAim()) is not { } aim)
+                return null;
+            long time = NowMicros;
+            long now = _clock.MonotonicMicros;
+            return Math.Clamp(time, now + aim.From, now + aim.To) - time;
+        }
+    }
 
     /// <summary>How much the time may yet gain on the monotonic clock, by running faster.</summary>
     public long BehindMicros
@@ -188,7 +192,7 @@ internal sealed class LogClock
             if (_aim is { } aim)
             {
                 long wanted = Math.Clamp(time, now + aim.From, now + aim.To);
-                long correction = passed / CorrectionPart;
+                long correction = passed / TimeNote.CorrectionPart;
                 time += Math.Clamp(wanted - time, -correction, correction);
             }
             // Records received while catching up can be far ahead. Time would stand still until it reached them.
@@ -206,6 +210,18 @@ internal sealed class LogClock
     /// </summary>
     public long ReachedMicros =>
         _heard is { } heard ? Math.Min(NowMicros, heard.Time + _clock.MonotonicMicros - heard.Monotonic) : NowMicros;
+
+    /// <summary>Lets the time jump to the clocks in the next round, if this node leads then.</summary>
+    /// <param name="lagMicros">The lag whose consequences were examined.</param>
+    /// <returns>False if the lag is larger than that, or is not known.</returns>
+    public bool TryAcceptLag(long lagMicros)
+    {
+        if (!(ClocksAheadMicros <= lagMicros + DifferenceMaxMicros))
+            return false;
+        _acceptedLagMicros = lagMicros + DifferenceMaxMicros;
+        _lookAt = 0;
+        return true;
+    }
 
     /// <summary>Once a round of the loop: takes the time over from the leader, and says where clocks differ.</summary>
     /// <param name="known">
@@ -242,15 +258,12 @@ internal sealed class LogClock
         // The aim rests on a later reading, and the time since the first one must not count as a difference.
         now = _clock.MonotonicMicros;
         LagMicros = null;
-        ClocksAheadMicros = 0;
+        long acceptedMicros = leads ? _acceptedLagMicros : 0;
+        _acceptedLagMicros = 0;
         if (_anchor is null && _aim is null)
             return;
         if (_anchor is not null && _aim is { } aim)
-        {
-            CatchUp(now + aim.From, now, leads);
-            long time = NowMicros;
-            ClocksAheadMicros = Math.Clamp(time, now + aim.From, now + aim.To) - time;
-        }
+            CatchUp(now + aim.From, now, acceptedMicros);
         WallAheadMicros = _clock.UnixMicros - NowMicros;
         RenewBootMark();
         Say(now);
@@ -403,19 +416,17 @@ internal sealed class LogClock
     private static long OwnIfNear(long wall, long agreed, long toleranceMicros) =>
         Math.Abs(wall - agreed) <= toleranceMicros ? wall : agreed;
 
-    private void CatchUp(long agreed, long now, bool leads)
+    private void CatchUp(long agreed, long now, long acceptedMicros)
     {
         // A follower must not store a pause as a lag while it waits for its leader's jump.
         long lag = agreed - NowMicros - _steps.OfMajorityMicros;
         bool isFarBehind = NowMicros < PlausibleFromMicros && lag > DayMicros && !Voters.IsAlone;
         _farSince = isFarBehind ? _farSince ?? now : null;
-        bool jumps = now - _farSince >= FarPatienceMicros || (leads && TrustsClocks);
-        // A follower must not keep the operator's word for a lag that arises weeks later.
-        TrustsClocks &= !leads && lag > DifferenceMaxMicros;
+        bool jumps = now - _farSince >= FarPatienceMicros || agreed - NowMicros <= acceptedMicros;
         if (jumps && lag > DifferenceMaxMicros)
         {
             JumpTo(agreed);
-            HasSkippedLag = true;
+            LagSkips++;
             _log.NoteLagSkip(agreed);
             _logger.LagSkipped(_self, lag / 60_000_000);
             lag = 0;

@@ -6,14 +6,14 @@ using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 namespace Chorus.Common.Store;
 
 /// <summary>
-/// Refuses what would be wrong if a single voter's clock is right, while the log's time is far behind that clock: new
-/// messages would get an old date, and expired keys would be served. The voter cannot tell a long pause from a wrong
-/// clock, so it deletes nothing either. See "A single voter" in <c>docs/design/time.md</c>.
+/// Refuses what would be wrong if the voters' clocks are right, while the log's time is far behind them: new messages
+/// would get an old date, and expired keys would be served. The cluster cannot tell a long pause from wrong clocks, so
+/// it deletes nothing either. See "A large lag" in <c>docs/design/time.md</c>.
 /// </summary>
 internal sealed class LagGuard(ReplicaContext replica, KeyMachine keys) : IAdmissionCheck
 {
-    private const string Cure = "If the clock is wrong, correct it. If it is right, restart the server once with "
-        + "-trust-clock, which deletes the keys that have expired by it";
+    private const string Cure = "If the clocks are wrong, correct them. If they are right, run Client accept-clocks, "
+        + "which first says what will expire";
 
     /// <inheritdoc/>
     public bool Admits(in ReplyTarget target, ReadOnlySpan<byte> command, byte version, int recordBytes)
@@ -25,7 +25,7 @@ internal sealed class LagGuard(ReplicaContext replica, KeyMachine keys) : IAdmis
         if (HasMessages(write))
             return Refuse(target, lagMicros, "a new message would get an old date");
         if (write.Part == StorePart.Keys && DependsOnExpiry(write))
-            return Refuse(target, lagMicros, "this write concerns a key that has expired by the clock, or would have");
+            return Refuse(target, lagMicros, "this write concerns a key that has expired by the clocks, or would have");
         return true;
     }
 
@@ -43,7 +43,7 @@ internal sealed class LagGuard(ReplicaContext replica, KeyMachine keys) : IAdmis
                 KvEntries.Parser.ParseFrom(answer).Entries.Any(entry => IsInDoubt(entry.Key.Span)),
             _ => false,
         };
-        return showsExpired ? DenialOf(lagMicros, "a key of this read has expired by the clock") : null;
+        return showsExpired ? DenialOf(lagMicros, "a key of this read has expired by the clocks") : null;
     }
 
     private static bool HasMessages(in StoreCommand write)
@@ -59,7 +59,7 @@ internal sealed class LagGuard(ReplicaContext replica, KeyMachine keys) : IAdmis
         return false;
     }
 
-    // A value with a short lifetime could not be read, and -trust-clock would delete it at once.
+    // A value with a short lifetime could not be read, and the jump to the clocks would delete it at once.
     private bool DependsOnExpiry(in StoreCommand write)
     {
         if (write.Operation != Operation.Edit)
@@ -75,8 +75,11 @@ internal sealed class LagGuard(ReplicaContext replica, KeyMachine keys) : IAdmis
 
     private bool IsInDoubt(ReadOnlySpan<byte> key) => IsInDoubt(keys.ExpiresMsOf(key));
 
-    private bool IsInDoubt(long expiresMs) =>
-        expiresMs > replica.Time.NowMicros / 1_000 && expiresMs <= replica.Clock.UnixMicros / 1_000;
+    private bool IsInDoubt(long expiresMs)
+    {
+        long nowMicros = replica.Time.NowMicros;
+        return expiresMs > nowMicros / 1_000 && expiresMs <= (nowMicros + replica.Time.UnconfirmedLagMicros) / 1_000;
+    }
 
     private bool Refuse(in ReplyTarget target, long lagMicros, string effect)
     {
@@ -85,10 +88,10 @@ internal sealed class LagGuard(ReplicaContext replica, KeyMachine keys) : IAdmis
         return false;
     }
 
-    private Denial DenialOf(long lagMicros, string effect)
+    private static Denial DenialOf(long lagMicros, string effect)
     {
         string lag = Plural.Grouped(lagMicros / TimeSpan.MicrosecondsPerHour, "hour");
-        string cause = $"the time of the log is {lag} behind the clock of {replica.Options.Id}, the only voter";
+        string cause = $"the time of the log is {lag} behind the voters' clocks";
         return new Denial($"{cause}, and {effect}", Cure) { Code = Code.Refused };
     }
 }

@@ -32,6 +32,7 @@ internal static class ZeroMqRows
         Request("change_session", Consumers, Scope.None, _ => new() { ChangeSession = new() }),
         Request("remove_member", Administrators, Scope.All, _ => new() { RemoveMember = new() { Id = "x" } }),
         Request("change_members", Administrators, Scope.All, _ => new() { ChangeMembers = new() }),
+        Request("accept_clocks", Administrators, Scope.All, _ => new() { AcceptClocks = new() }),
         Request("change_faults", Administrators, Scope.All, _ => new() { ChangeFaults = new() }),
         Request(
             "transfer_leadership", Administrators, Scope.All,
@@ -43,6 +44,7 @@ internal static class ZeroMqRows
         Query(Operation.ReadMany, Readers),
         Query(Operation.Changes, Readers),
         Query(Operation.Past, Readers),
+        Request("read", Readers, Scope.None, key => new() { Read = Locate(key) }),
         Request("read", Readers, Scope.Key, key => new() { Read = Further(Operation.ReadMany, key) }),
         Command(Operation.Set, Writers),
         Command(Operation.Delete, Writers),
@@ -85,6 +87,7 @@ internal static class ZeroMqRows
     [
         .. OfBoth,
         Query(Operation.Past, Readers),
+        Request("read", Readers, Scope.None, key => new() { Read = Locate(key) }),
         .. Enum.GetValues<ArchiveAction>().Select(Archive),
     ];
 
@@ -174,6 +177,13 @@ internal static class ZeroMqRows
 
     private static ByteString Bytes(Operation operation, ByteString key, KvEdit edit = KvEdit.Put) =>
         new KvCommand { Operation = operation, Key = key, Edit = edit }.ToByteString();
+
+    private static ByteString Locate(ByteString key) => new KvCommand
+    {
+        Operation = Operation.Past,
+        Key = key,
+        Topic = new PastQuery { Kind = PastQuery.Types.Kind.Locate, LastIndex = 1 }.ToByteString(),
+    }.ToByteString();
 
     // The key comes after one that the caller may use.
     private static ByteString Further(Operation operation, ByteString key) => new KvCommand

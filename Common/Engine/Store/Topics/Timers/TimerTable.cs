@@ -68,9 +68,10 @@ internal sealed class TimerTable(TopicState state, KvStateMachineOptions options
     /// <summary>A topic's timers get their turn; see <see cref="TopicTimers.HeldAtEnd"/>.</summary>
     public void NoteFiring(Topic topic) => _topics.GetValueOrDefault(topic.Files)?.HeldAtEnd = null;
 
-    /// <summary>The number of timers that are due at a time. It reads them all.</summary>
-    public int CountDueBy(long timeMicros) =>
-        Topics.SelectMany(timers => timers.Queues.Values).Sum(queue => DueBy(queue, timeMicros).Count());
+    /// <summary>The number of timers that are due at a time, up to a limit. It reads them all.</summary>
+    public int CountDueBy(long timeMicros, int countMax = int.MaxValue) => Topics
+        .SelectMany(timers => timers.Queues.Values).SelectMany(queue => DueBy(queue, timeMicros))
+        .Take(countMax).Count();
 
     /// <summary>Finds a timer by a valid name, and returns a copy.</summary>
     public TimerInfo? Find(Topic topic, string name)

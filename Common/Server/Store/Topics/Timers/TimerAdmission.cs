@@ -1,4 +1,5 @@
 using System.Buffers;
+using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Google.Protobuf;
@@ -86,7 +87,7 @@ internal sealed class TimerAdmission(ReplicaContext replica, CronTimes cron) : I
             long wallMicros = TimerTimes.Of(replica.Time).WallMicros;
             timer.Wall = new WallDelay { FromMicros = wallMicros, UntilMicros = wallMicros + timer.DelayMicros };
         }
-        long gainMicros = Math.Min(behindMicros, timer.DelayMicros / LogClock.CorrectionPart);
+        long gainMicros = Math.Min(behindMicros, timer.DelayMicros / TimeNote.CorrectionPart);
         timer.DelayMicros = Math.Min(timer.DelayMicros + gainMicros, TimerRules.DelayMicrosMax);
     }
 

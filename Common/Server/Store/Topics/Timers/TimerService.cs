@@ -39,8 +39,7 @@ internal sealed class TimerService
 
     private static readonly TimerObstacle ClocksDiffer = new(
         "the clocks of the voters and the time of the log disagree, and a date waits for both",
-        "Correct the clocks. If they are right and the log lags, restart the replicas once with -trust-clock, which "
-            + "deletes the keys that expire within the lag");
+        "Correct the clocks. If they are right and the log lags, run Client accept-clocks");
 
     private static readonly TimerObstacle Backlog = new(
         "the cluster has not caught up with the timers that are due",
