@@ -22,8 +22,8 @@ PATIENCE_SECONDS = 120
 
 # The first port of each kind. The other scripts stay below 60 in each hundred.
 FIRST_PORTS = {"port": 11060, "raft": 12060, "hjoin": 13060, "hrecov": 14060, "feed": 16060}
-FIRST_PORTS |= {"http": 17060, "kafka": 17070, "memcached": 17080}
-SERVERS_MAX = 10
+FIRST_PORTS |= {"kafka": 15060, "http": 17060, "memcached": 18060}
+SERVERS_MAX = 20
 
 
 @dataclass(frozen=True)
@@ -80,6 +80,7 @@ class Server:
 
     def __init__(self, name: str, offset: int) -> None:
         self.name = name
+        self.variables: dict[str, str] = {}
         self._offset = offset
         self._process: subprocess.Popen[bytes] | None = None
 
@@ -90,7 +91,9 @@ class Server:
         command = [str(PROGRAMS / program), "-id", self.name, *flags]
         command += [word for kind in ports for word in (f"-{kind}", self.address(kind))]
         with open(folder / f"{self.name}.log", "ab") as log:
-            self._process = subprocess.Popen(command, cwd=folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self._process = subprocess.Popen(
+                command, cwd=folder, env=os.environ | self.variables, stdin=subprocess.DEVNULL, stdout=log, stderr=log
+            )
 
     def kill(self) -> None:
         if self._process:

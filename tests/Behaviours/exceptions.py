@@ -62,8 +62,14 @@ TIMERS = {
     "cancel_timer": "cancel a timer",
     "timers": "list timers",
 }
+OPERATING = {
+    "restore": "restore a backup to a moment",
+    "accept_clocks": "accept the clocks after a long pause",
+}
 GENERAL = {
+    "checked_moments": "rely on the [rules for moments](past.md#moments)",
     "text_moments": "write a moment as text, such as `10m`",
+    "passing_refusals": "learn at once of a refusal that may pass, as for wrong clocks",
     "logger": "connect to a Logger",
 }
 SECTIONS = {
@@ -72,6 +78,7 @@ SECTIONS = {
     "In a transaction": TRANSACTIONS,
     "Topics": TOPICS,
     "Timers": TIMERS,
+    "Operating a cluster": OPERATING,
     "In general": GENERAL,
 }
 
@@ -86,6 +93,21 @@ class Lack:
 
 
 LACKS = [
+    Lack(
+        (DOTNET, HTTP, *SMALL_CLIENTS, KAFKA, MEMCACHED),
+        (*OPERATING,),
+        "Only the program `Client` does this.",
+    ),
+    Lack(
+        (KAFKA,),
+        ("passing_refusals",),
+        "Its producer tries again until its own timeout.",
+    ),
+    Lack(
+        (KAFKA,),
+        ("checked_moments",),
+        "Kafka's client looks a time up among the timestamps of the messages, and gets the end for any later one.",
+    ),
     Lack(
         (KAFKA,),
         (*KEYS, *CHANGES, *TIMERS, "work", "subscribe", *(name for name in TRANSACTIONS if name != "transaction")),

@@ -17,6 +17,7 @@ CODES = {
     "invalid": ["bad_request", "usage", "invalid_moment", "invalid_argument", "client_error"],
     "no_topic": ["UnknownTopicOrPart", "Local_UnknownTopic"],
     "no_key": ["InvalidRecord"],
+    "time_uncertain": ["uncertain_time"],
     "gap": ["Local_AutoOffsetReset"],
     "unavailable": ["not_leader", "overloaded", "unreachable", "no_leader", "server_error"],
 }
@@ -76,6 +77,11 @@ class Client:
     def in_zone(self, zone: str) -> "Client":
         """The same caller on a machine in another time zone, such as Europe/Berlin. Only the shell can notice that."""
         return Client(self._adapter, replace(self.access, zone=zone), self._features)
+
+    def needs(self, feature: str) -> None:
+        """Ends the cell if exceptions.py says that the interface lacks this."""
+        if exceptions.reason_against(feature, self._adapter.name):
+            raise NotOffered(feature)
 
     def get(self, key: str, *, at: str | None = None, stale: bool | None = None) -> str | None:
         return self._call("get", key=key, at=at, stale=stale)
@@ -200,14 +206,20 @@ class Client:
         """When each timer is due."""
         return {name: time_of(due) for name, due in self._call("timers", topic=topic)}
 
+    def restore(self, backup: str, *, to: str) -> int:
+        """The index at which a restore of this folder would end."""
+        return self._call("restore", backup=backup, to=to)
+
+    def accept_clocks(self, *, confirmed: bool) -> None:
+        self._call("accept_clocks", confirmed=confirmed)
+
     def _call(self, operation: str, **arguments: object) -> Any:
         given = {name: value for name, value in arguments.items() if value is not None}
         features = [operation, *(f"{operation}.{name}" for name in given), *self._features]
         if any(not TYPED_MOMENT.fullmatch(str(given[name])) for name in MOMENTS if name in given):
             features += ["text_moments", f"{operation}.text_moments"]
         for feature in features:
-            if exceptions.reason_against(feature, self._adapter.name):
-                raise NotOffered(feature)
+            self.needs(feature)
         reply = self._adapter.call({"access": asdict(self.access), "operation": operation, "arguments": given})
         if "crash" in reply:
             raise RuntimeError(f"{operation} in the adapter {self._adapter.name}: {reply['crash']}")
@@ -220,7 +232,8 @@ class Client:
         # The shell, .NET and memcached have no code for a denial, but only its message names the caller.
         if code in ("invalid", "refused") and self.access.caller and self.access.caller.startswith("caller"):
             code = "denied" if self.access.caller in message else code
-        return Refusal(code, message)
+        # Most interfaces have no code for this cause either.
+        return Refusal("clock_lag" if "behind the voters' clocks" in message else code, message)
 
 
 def time_of(text: str) -> datetime:

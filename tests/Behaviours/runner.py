@@ -9,10 +9,11 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import exceptions
+from aged_clusters import IdleReplica, LaggingReplica, ReturnedReplica
 from clusters import Cluster, SecureCluster, ShardedStore, find_port_shift
 from columns import COLUMNS, HTTP, Adapter
 from operations import NotOffered
-from table import LIMITED_WRITER, SHARDED, Cell, FailOver, Row
+from table import CONFIRMING, IDLE, LAGGING, LIMITED_WRITER, RETURNED, SHARDED, UNCONFIRMED, Cell, FailOver, Row
 
 # Most cells wait most of the time.
 CELLS_AT_ONCE = 12
@@ -48,7 +49,14 @@ class Runner:
         self._all_adapters: list[Adapter] = []
         port_shift = find_port_shift()
         self._secure = SecureCluster(folder / "secure", port_shift)
-        self._sharded = ShardedStore(folder / "sharded", port_shift)
+        self._others: dict[str, Cluster] = {
+            SHARDED: ShardedStore(folder / SHARDED, port_shift),
+            IDLE: IdleReplica(folder / IDLE, port_shift + 6),
+            LAGGING: LaggingReplica(folder / LAGGING, port_shift + 7),
+            RETURNED: ReturnedReplica(folder / RETURNED, port_shift + 8, has_expiring_key=False),
+            UNCONFIRMED: ReturnedReplica(folder / UNCONFIRMED, port_shift + 9, has_expiring_key=True),
+            CONFIRMING: ReturnedReplica(folder / CONFIRMING, port_shift + 10, has_expiring_key=True),
+        }
 
     def start(self, places: Sequence[Place]) -> None:
         for name in {HTTP, *(place.column for place in places)}:
@@ -57,7 +65,7 @@ class Runner:
             starts = [pool.submit(cluster.start) for cluster in {self._cluster_of(place) for place in places}]
             for start in starts:
                 start.result()
-        if any(place.setting != SHARDED for place in places):
+        if any(place.setting not in self._others for place in places):
             self._secure.access(LIMITED_WRITER)
 
     def start_adapter(self, name: str, command: tuple[str | Path, ...]) -> Adapter:
@@ -67,8 +75,8 @@ class Runner:
     def stop(self) -> None:
         for adapter in self._all_adapters:
             adapter.stop()
-        self._secure.stop()
-        self._sharded.stop()
+        for cluster in (self._secure, *self._others.values()):
+            cluster.stop()
 
     def empty_cells(self) -> Iterator[str]:
         """Compares the operations of each adapter with those that exceptions.py leaves to it."""
@@ -100,7 +108,7 @@ class Runner:
             return list(outcomes)
 
     def _cluster_of(self, place: Place) -> Cluster:
-        return self._sharded if place.setting == SHARDED else self._secure
+        return self._others.get(place.setting, self._secure)
 
     def _run_cell(self, place: Place, adapters: Mapping[str, Adapter], fail_over: FailOver | None) -> Outcome:
         began = time.monotonic()

@@ -16,6 +16,10 @@ from operations import Client, Refusal, text_of
 
 # The settings in which a row runs.
 ADMIN, PREFIX, LOGGER, SHARDED = "admin", "prefix", "logger", "sharded"
+# These have a replica of their own, which aged_clusters.py describes.
+IDLE, LAGGING, RETURNED, UNCONFIRMED, CONFIRMING = "idle", "lagging", "returned", "unconfirmed", "confirming"
+WITH_FAKED_CLOCK = (LAGGING, RETURNED, UNCONFIRMED, CONFIRMING)
+SETTINGS = (ADMIN, PREFIX, LOGGER, SHARDED, IDLE, *WITH_FAKED_CLOCK)
 
 OWN_PREFIX = "app."
 LIMITED_WRITER = Grant("writer", prefixes=(OWN_PREFIX,))

@@ -79,7 +79,7 @@ class Adapter:
             *(f"cancel {topic} {name}" for topic, name in (cancels or {}).items()),
         )
 
-    def history(self, prefix, from_=None, to="0s"):
+    def history(self, prefix, from_=None, to="now"):
         return [change_of(line) for line in self._run("watch", prefix, *flags(from_=from_, to=to))]
 
     def watch(self, prefix, cursor, count):
@@ -128,6 +128,12 @@ class Adapter:
 
     def timers(self, topic):
         return [(timer["timer"], timer["due"]) for timer in self._run("timer", "list", topic)]
+
+    def restore(self, backup, to):
+        return self._run("restore", backup, "-dry-run", *flags(to=to, data=f"{backup}.node", id="new"))[0]["index"]
+
+    def accept_clocks(self, confirmed):
+        self._run("accept-clocks", *(["-yes"] if confirmed else []))
 
     def _run(self, *words: str, text: str = "") -> Any:
         done = subprocess.run(

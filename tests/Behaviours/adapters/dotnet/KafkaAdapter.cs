@@ -9,7 +9,7 @@ internal sealed class KafkaAdapter
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(100);
 
     private readonly ClientConfig _config;
-    private readonly IProducer<string?, string> _producer;
+    private readonly Lazy<IProducer<string?, string>> _producer;
     private readonly IAdminClient _admin;
 
     public KafkaAdapter(Access access)
@@ -22,7 +22,8 @@ internal sealed class KafkaAdapter
             _config.SaslUsername = access.Caller;
             _config.SaslPassword = access.Token;
         }
-        _producer = NewProducer(transactionalId: null);
+        // A producer asks for its id at once, which is a write.
+        _producer = new(() => NewProducer(transactionalId: null));
         _admin = new AdminClientBuilder(Settings().Append(new("allow.auto.create.topics", "false"))).Build();
     }
 
@@ -67,7 +68,7 @@ internal sealed class KafkaAdapter
     ]);
 
     public Task PublishAsync(string topic, string[] values, string? key) =>
-        Task.WhenAll(values.Select(value => _producer.ProduceAsync(topic, new() { Key = key, Value = value })));
+        Task.WhenAll(values.Select(one => _producer.Value.ProduceAsync(topic, new() { Key = key, Value = one })));
 
     public List<MessageResult> Read(string topic, string? from, string? to)
     {
