@@ -159,7 +159,7 @@ test("the model's keys respond as those of the replica at CHORUS_URL do", async 
       const number = below(step + 1);
       const writes = number % 3 ? { set: { [key]: `${number}` } } : { delete: [key] };
       return {
-        idempotency_key: `${number}`,
+        idempotency_key: `${key}/${number}`,
         transaction: { if: number % 2 ? [] : [{ key, exists: true }], ...writes },
       };
     });

@@ -388,7 +388,8 @@ class ReplicaTests(unittest.TestCase):
     def test_the_model_responds_as_the_replica_does(self):
         def ask(method, route, body, key=""):
             with closing(HTTPConnection(os.environ["CHORUS_URL"].removeprefix("http://"))) as connection:
-                connection.request(method, topic + route, json.dumps(body), {"Idempotency-Key": key, "Accept": "*/*"})
+                headers = {"Accept": "*/*", **({"Idempotency-Key": key} if key else {})}
+                connection.request(method, topic + route, json.dumps(body), headers)
                 return json.load(connection.getresponse())
 
         def essence(content):
