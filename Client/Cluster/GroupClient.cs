@@ -48,7 +48,7 @@ internal sealed class GroupClient(ClusterTarget target, ClusterPlan plan, int gr
     }
 
     /// <summary>What <c>doctor</c> finds of some kinds; nothing if the group does not respond.</summary>
-    public async Task<IEnumerable<Finding>> DiagnoseAsync(params FindingKind[] kinds)
+    public async Task<IEnumerable<Finding>> DiagnoseAsync(FindingKind[] kinds)
     {
         ProgramResult result = await TryAsync(["doctor"], StatusSeconds).ConfigureAwait(false);
         return

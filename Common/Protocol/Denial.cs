@@ -24,10 +24,10 @@ internal sealed record Denial(string Message, string Cure)
                         + "publish to or manage them",
                     $"Write to topics that begin with {Quote(caller.Prefixes)}, or ask a writer of that topic");
             case Ruling.OthersConsumer:
-                return OfConsumer(caller, "act as", resource.ConsumerName);
+                return OfConsumer(caller, resource.ConsumerName, "");
             case Ruling.OthersDeadLetters:
                 JobRules.TrySplitDeadLetters(resource.Name, out _, out string consumer);
-                return OfConsumer(caller, "use the dead letters of", consumer);
+                return OfConsumer(caller, consumer, ", or use its dead letters");
             default:
                 return new Denial(
                     LimitOf(caller),
@@ -55,13 +55,13 @@ internal sealed record Denial(string Message, string Cure)
     }
 
     // The name has not been validated yet, and the message goes into the log.
-    private static Denial OfConsumer(Principal caller, string action, string name)
+    private static Denial OfConsumer(Principal caller, string name, string addition)
     {
-        bool isValid = TopicRules.CheckName("consumer", name) is null;
+        string consumer = TopicRules.CheckName("consumer", name) is null ? $"the consumer {name}" : "that consumer";
         string named = caller.Consumers.Count > 0 ? $", or are {Quote(caller.Consumers)}" : "";
         return new Denial(
-            $"{caller.Description} may not {action} {(isValid ? $"the consumer {name}" : "that consumer")}: its own "
-                + $"consumers begin with {Quote(caller.Prefixes)}{named}",
+            $"{caller.Description} may not act as {consumer}{addition}: its own consumers begin with "
+                + $"{Quote(caller.Prefixes)}{named}",
             $"Use such a name. If that consumer does belong to {caller.Name}, add it to the grant with -consumer "
                 + "(Client access trust, or Client cluster admit)");
     }

@@ -8,7 +8,11 @@ namespace Chorus.Client.Cluster;
 /// <summary>Finds the callers that an upgrade would lock out, before any server is stopped.</summary>
 internal static class RightsCheck
 {
-    /// <summary>Refuses a key without a role, and asks for <c>-yes</c> if a consumer may be refused.</summary>
+    // A key that was copied by hand to the machines alone shows only as a difference in the grants.
+    private static readonly FindingKind[] Kinds =
+        [FindingCatalogue.KeyWithoutRole, FindingCatalogue.ConsumerNotGranted, FindingCatalogue.GrantsDiffer];
+
+    /// <summary>Refuses a key without a role, and asks for <c>-yes</c> if another caller may be refused.</summary>
     public static async Task RunAsync(Launcher launcher)
     {
         LaunchContext context = launcher.Context;
@@ -19,11 +23,7 @@ internal static class RightsCheck
         GroupStatus status = await client.StatusAsync().ConfigureAwait(false);
         if (!status.Voters.Select(status.VersionOf).OfType<string>().Any(ConsumerGrantAdvice.IsDue))
             return;
-        Finding[] findings =
-        [
-            .. await client.DiagnoseAsync(FindingCatalogue.KeyWithoutRole, FindingCatalogue.ConsumerNotGranted)
-                .ConfigureAwait(false),
-        ];
+        Finding[] findings = [.. await client.DiagnoseAsync(Kinds).ConfigureAwait(false)];
         if (Array.Find(findings, finding => finding.Kind == FindingCatalogue.KeyWithoutRole) is { } key)
             throw ChorusException.Failed("keys", key.Message, key.Cure);
         foreach (Finding finding in findings)
@@ -31,9 +31,9 @@ internal static class RightsCheck
         if (findings.Length > 0 && !context.IsConfirmed)
         {
             throw ChorusException.Failed(
-                "refused", "the upgrade may lock out the consumers that are named above; nothing was changed",
-                "Add them to the grants of their callers. If the others are run by writers of their topics, or by "
-                    + "nobody, repeat the command with -yes (before any --)");
+                "refused", "the upgrade may lock out the callers that are named above; nothing was changed",
+                "Give them the rights that they need. If what remains needs none, repeat the command with -yes (before "
+                    + "any --)");
         }
     }
 }

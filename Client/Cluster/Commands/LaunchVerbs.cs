@@ -17,7 +17,7 @@ internal sealed class LaunchVerbs(CommandContext commands)
         "wait", "how long to wait for servers that run but are not ready", LaunchContext.WaitSecondsDefault, 0, 1e6);
 
     public FlagOption<bool> Yes { get; } = Flag.Switch(
-        "yes", "confirm an upgrade that may refuse consumers; with systemd, also a step that stops servers, drops "
+        "yes", "confirm an upgrade that may lock out callers; with systemd, also a step that stops servers, drops "
             + "flags, sets data aside or shards the store")
         .WithoutVariable();
 

@@ -13,6 +13,7 @@ using Chorus.Common.Messaging;
 using Chorus.Common.Past;
 using Chorus.Common.Shards;
 using Chorus.Raft;
+using CommandVersions = Chorus.Common.Protocol.CommandVersions;
 using Plural = Chorus.Common.Protocol.Plural;
 
 namespace Chorus.Client.Commands;
@@ -212,6 +213,12 @@ internal sealed class RestoreCommands(CommandContext context)
         logger?.Warn(state);
         if (state.Warning is { } warning)
             context.Terminal.Error.WriteLine($"warning: {warning}");
+        if (!state.UsesKeys && MayLackKeyringMark(state, isBackup: !isForced && logger is null))
+        {
+            context.Terminal.Error.WriteLine(
+                "note: the source may be from before 0.12.0, and does not say whether its cluster was encrypted. If it "
+                    + "was, start the node with -keyring; it then never starts without one");
+        }
         if (messages.Lack is { } lack)
         {
             context.Terminal.Error.WriteLine(
@@ -274,6 +281,10 @@ internal sealed class RestoreCommands(CommandContext context)
     public static ChorusException MissingWrites(string why, LogIndex last) => ChorusException.Failed(
         "incomplete_backup", $"nothing was restored, because {why}",
         $"Prefer a newer backup, or another Logger. To accept the loss of later writes, add -to {last}");
+
+    // Programs that can read this command version also mark the backups and buckets of an encrypted cluster.
+    private static bool MayLackKeyringMark(ReplayedState state, bool isBackup) =>
+        isBackup && !state.IsCustom && state.Store.Topics.EnabledVersion < CommandVersions.SafeDefaults;
 
     private static IEnumerable<Topic> Expiring(ReplayedState state) =>
         state.Store.Topics.Topics.Where(topic => RestoreGrace.DeservesWarning(topic, state.RestoredAtMicros));

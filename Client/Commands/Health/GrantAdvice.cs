@@ -38,6 +38,9 @@ internal static class GrantAdvice
                 servers.Add(Server(description.Id, following.Details, logger.Address));
         }
         Holder? local = ReadLocal(keys.Folder);
+        // Servers of 0.12.0 admit a key without a role, which has a finding of its own, and another cure.
+        if (TrustedKeys.FindWithoutRole(keys.Folder).Length > 0)
+            servers.RemoveAll(server => !server.Details.HasKeyConsumersDigest);
         return [.. GrantKind.All.SelectMany(kind => Compare(kind, servers, local))];
     }
 

@@ -78,7 +78,8 @@ internal sealed record Finding(FindingKind Kind, string Message, string Cure)
     {
         if (Group.Length > 0 || Kind.Source == FindingSource.ShardMap)
             return "shards";
-        if (Kind == FindingCatalogue.OldKeyTrusted || Kind == FindingCatalogue.KeyWithoutRole)
+        if (Kind == FindingCatalogue.OldKeyTrusted || Kind == FindingCatalogue.KeyWithoutRole
+            || Kind == FindingCatalogue.ConsumerNotGranted)
             return "keys";
         return Node.Length > 0 && !IsReleasedAsProblemOfCluster(Kind) ? Node : "cluster";
     }

@@ -14,11 +14,14 @@ public sealed class ClosedByDefaultTests : IDisposable
 {
     private readonly TemporaryDirectory _folder = new();
     private readonly int[] _ports = FreePorts.Take(6);
-    private readonly HttpClient _http = new();
+    private readonly SocketsHttpHandler _handler = new();
+    private readonly HttpClient _http;
     private readonly KeyFolder _keys;
+    private string _scheme = "http";
 
     public ClosedByDefaultTests()
     {
+        _http = new HttpClient(_handler);
         _keys = new KeyFolder(Path.Combine(_folder.Path, "keys"));
         _keys.Make("a", KeyRole.Member);
     }
@@ -69,8 +72,8 @@ public sealed class ClosedByDefaultTests : IDisposable
     [InlineData("Logger")]
     public void Client_certificates_do_not_replace_tokens_and_an_upgrade_asks_first(string program)
     {
-        string[] flags = [.. Keyring, .. CertificateFlags()];
-        Assert.Equal(ExitCodes.Ok, Check(program, flags));
+        string[] flags = [.. Keyring, .. UseCertificates()];
+        Assert.Equal(HttpStatusCode.Unauthorized, StatusOfMetrics(program, flags));
         MarkAsOfLastRelease(program);
 
         AssertRefused(program, flags, "only a certificate");
@@ -101,7 +104,8 @@ public sealed class ClosedByDefaultTests : IDisposable
         File.WriteAllText(Marker, "ports closed\n");
     }
 
-    private string[] CertificateFlags()
+    // One certificate serves the server, its client, and as their authority.
+    private string[] UseCertificates()
     {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         var request = new CertificateRequest("CN=localhost", key, HashAlgorithmName.SHA256);
@@ -109,6 +113,11 @@ public sealed class ClosedByDefaultTests : IDisposable
         using X509Certificate2 certificate = request.CreateSelfSigned(now.AddDays(-1), now.AddDays(1));
         string file = Path.Combine(_folder.Path, "tls.pem");
         KeyFile.Write(file, $"{certificate.ExportCertificatePem()}\n{key.ExportPkcs8PrivateKeyPem()}\n");
+        string thumbprint = certificate.Thumbprint;
+        _scheme = "https";
+        _handler.SslOptions.ClientCertificates = [X509Certificate2.CreateFromPemFile(file)];
+        _handler.SslOptions.RemoteCertificateValidationCallback =
+            (_, shown, _, _) => shown?.GetCertHashString() == thumbprint;
         return ["-tls-cert", file, "-tls-key", file, "-tls-client-ca", file];
     }
 
@@ -154,7 +163,7 @@ public sealed class ClosedByDefaultTests : IDisposable
     {
         try
         {
-            using var request = new HttpRequestMessage(HttpMethod.Get, $"http://127.0.0.1:{_ports[3]}/{route}");
+            using var request = new HttpRequestMessage(HttpMethod.Get, $"{_scheme}://127.0.0.1:{_ports[3]}/{route}");
             using HttpResponseMessage response = _http.Send(request);
             return response.StatusCode;
         }

@@ -17,7 +17,7 @@ public sealed class FindingViewTests : IDisposable
 {
     // These depend on the flags or on the keyring of Client, and have tests of their own.
     private static readonly string[] OfTheCaller =
-        ["server_down", "old_key_trusted", "key_without_role", "grants_differ"];
+        ["server_down", "old_key_trusted", "key_without_role", "grants_differ", "consumer_not_granted"];
 
     private readonly HealthScene _scene = new();
 

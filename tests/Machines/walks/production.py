@@ -91,7 +91,8 @@ def first_write(world):
     guide("admit shop")
     guide("kcat -F")
     tool("admit billing -role writer -prefix billing. -consume shop.orders")
-    run("Client subscribe shop.orders -consumer billing -count 1 -keyring billing-keys")
+    run("Client subscribe shop.orders -consumer billing.worker -count 1 -keyring billing-keys")
+    run("Client subscribe shop.orders -consumer shop.worker -count 1 -keyring billing-keys", "may not act", code=1)
     run("Client publish shop.orders forged -keyring billing-keys", "but not publish", code=1)
     run("export CHORUS_KEYRING=prod/keys && Client status")
 
