@@ -1,4 +1,5 @@
 using Chorus.Common.Client;
+using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Network;
@@ -146,12 +147,25 @@ internal sealed class RangeAudit : IEndpoint
         foreach (PastRange range in ranges)
         {
             SimulationContext log = _logOf(range.Log.Group).Context;
-            if (continues)
+            if (continues && !WasSetBack(range, _copied.GetValueOrDefault(log)))
                 CheckSeam(log, _copied.GetValueOrDefault(log), range.After);
             _copied[log] = range.Last;
         }
         Situations.NoteIf(continues && _hasAskedLeader && _layout() is null, Situation.RangeClosedByLeader);
         Situations.NoteIf(continues && ranges.Length > 1, Situation.RangeOfSeveralGroups);
+    }
+
+    // Clocks that were wrongly ahead had skipped the time, and have shown it since. It then lies later in the log.
+    private bool WasSetBack(PastRange range, ulong copied)
+    {
+        long ClocksAt(ulong index)
+        {
+            var query = new PastQuery { Kind = PastQuery.Types.Kind.Locate, LastIndex = index };
+            PastPage page = range.Log.AskAsync([], query, default).AsTask().GetAwaiter().GetResult();
+            return page.TimeMicros + page.ClocksAheadMicros;
+        }
+
+        return range.After > copied && ClocksAt(copied + 1) > _from!.TimeMicros + TimeNote.ToleranceMicros;
     }
 
     // A group is left out of a range while it has no slot, so only the writes between the two indexes count.

@@ -143,6 +143,8 @@ internal sealed class PauseTrials(Cluster cluster, TimerWorkload workload, Actio
         }
         converge();
         ModelSource[] sources = ModelSource.Of(cluster.Nodes, cluster.Loggers, _random);
+        if (sources.Length == 0)
+            return;
         var reader = new PastReader(new ModelServers(null, _ => (cluster.Context.Invariants.Committed.Last, sources)));
         foreach ((Moment time, ulong before, ulong after) in moments)
         {
