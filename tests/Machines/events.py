@@ -6,7 +6,7 @@ from pathlib import Path
 
 import invariants
 import procedures
-from machines import Violation, without_ssh
+from machines import PATIENCE_SECONDS, Violation, without_ssh
 from procedures import forget_recordings_on, when
 from world import Cluster
 
@@ -112,7 +112,7 @@ def cluster_ids_in(cluster):
 
 @when(lambda world, cluster: len(cluster.nodes) == 1 and procedures.can_restore(world, cluster))
 def erase_only_voter(world, cluster):
-    """It may found a second cluster, which a mere look must not take for the plan's. Then the operator restores."""
+    """It founds a second cluster, which a mere look must not take for the plan's. Then the operator restores."""
 
     def erase():
         (node,) = cluster.nodes
@@ -121,8 +121,10 @@ def erase_only_voter(world, cluster):
         erase_data = f"rm -rf /var/lib/chorus/{node} /var/lib/chorus-founded"
         unit = f"chorus@{node}"
         world.ssh(cluster.servers[node], f"systemctl stop {unit} && {erase_data} && systemctl start --no-block {unit}")
-        # A node that has been moved waits to join instead, so this may time out.
-        world.ask("wait", "-voters", 1, "-time", 20, *cluster.keyring)
+        # A node that is not the only founder, such as one that has been moved, waits to join instead.
+        command = world.ssh(cluster.servers[node], f"systemctl show --property=ExecStart {unit}").output
+        if " -join " not in command or re.findall(r" -peer (\S+?)=", command) == [node]:
+            world.client("wait", "-voters", 1, "-time", PATIENCE_SECONDS, *cluster.keyring)
         world.try_tool(cluster, "list")
         if not known or cluster_ids_in(cluster) != known:
             raise Violation(f"success is true: list has changed {known} in the plan to {cluster_ids_in(cluster)}")
