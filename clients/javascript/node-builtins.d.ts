@@ -25,6 +25,7 @@ declare module "node:http" {
   export class Agent {
     constructor(options: { ca?: string; proxyEnv?: unknown; keepAlive: boolean; timeout: number });
     options?: { proxyEnv?: unknown };
+    createConnection(options: object, callback: unknown): unknown;
     maxFreeSockets: number;
     freeSockets: Record<string, { destroy(): void }[]>;
   }

@@ -58,18 +58,20 @@ export function unreachable(url, error) {
   }
   const cure = "Check that the server runs, and that this is the address and certificate of its -http port";
   const problem = { code: "unreachable", detail, cure };
-  return new ChorusError(isConnectFailure(error?.cause) ? { ...problem, unsent: "no_listener" } : problem);
+  // Bun has the reason in the error itself.
+  return new ChorusError(isConnectFailure(error?.cause ?? error) ? { ...problem, unsent: "no_listener" } : problem);
 }
 
 /**
- * A code such as EHOSTUNREACH is not enough, because an open connection can fail with it too.
+ * A code such as EHOSTUNREACH is not enough, because an open connection can fail with it too. Deno's failures to
+ * connect do not count, because they also follow a silent repeat of a request that has arrived.
  * @param {any} cause
  * @returns {boolean}
  */
 function isConnectFailure(cause) {
   // Node has tried each address of a name.
   if (cause?.errors?.length > 0) return cause.errors.every(isConnectFailure);
-  if (["ECONNREFUSED", "UND_ERR_CONNECT_TIMEOUT"].includes(cause?.code)) return true;
+  if (["ECONNREFUSED", "UND_ERR_CONNECT_TIMEOUT", "ERR_PROXY_TUNNEL"].includes(cause?.code)) return true;
   return ["connect", "getaddrinfo"].includes(cause?.syscall);
 }
 

@@ -9,6 +9,9 @@ import { CLOSE, IS_CONNECTING } from "./servers.js";
 // Servers and proxies close idle connections, and a request on one of those would look like a lost write.
 const IDLE_MS = 4_000;
 
+// Node limits the wait for a proxy's tunnel by the timeout of a new connection. Attempts end sooner than this.
+const TUNNEL_MS = 20_000;
+
 // The header X-Chorus-More holds an escaped key.
 const HEADER_BYTES_MAX = 64 << 10;
 
@@ -45,6 +48,8 @@ export function nodeFetch(authority) {
     const proxyEnv = authority ? undefined : globalAgent.options?.proxyEnv;
     // The timeout closes only connections that are not in use.
     const agent = new Agent({ ca: authority, proxyEnv, keepAlive: true, timeout: IDLE_MS });
+    const connect = agent.createConnection.bind(agent);
+    agent.createConnection = (options, callback) => connect({ ...options, timeout: TUNNEL_MS }, callback);
     agents.set(name, agent);
     return agent;
   }
@@ -69,8 +74,9 @@ export function nodeFetch(authority) {
     const incoming = await new Promise((resolve, reject) => {
       const { request } = nodeModule(name);
       const outgoing = request(url, { agent, method, headers, signal, maxHeaderSize: HEADER_BYTES_MAX });
-      // In a WeakMap, each request and its body would outlive the collections of young objects.
-      if (signal) Object.assign(signal, { [IS_CONNECTING]: () => outgoing.socket?.connecting });
+      // In a WeakMap, each request and its body would outlive the collections of young objects. A request has no socket
+      // until its tunnel is open.
+      if (signal) Object.assign(signal, { [IS_CONNECTING]: () => outgoing.socket?.connecting ?? true });
       outgoing.on("response", resolve);
       outgoing.on("error", (cause) => reject(errorOf(cause, signal)));
       outgoing.end(body);

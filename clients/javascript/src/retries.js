@@ -71,8 +71,9 @@ export class Retries {
       this.mayHaveArrived ||= !unsent;
     }
     error.maybeApplied = this.#isWrite && this.mayHaveArrived;
-    // That another server is down says less than that one belongs to another cluster.
-    if (unsent !== "no_listener" || this.lastError?.code !== "other_cluster") this.lastError = error;
+    // That a server is down or late says less than that one belongs to another cluster.
+    if (error.code !== "unreachable" || this.lastError?.code !== "other_cluster") this.lastError = error;
+    else this.lastError.maybeApplied = error.maybeApplied;
     this.failures++;
   }
 }

@@ -570,3 +570,13 @@ test("effects that the token does not allow stop the worker, and cost no attempt
   assert.match(error, /worker stops.*job 7.*may only consume/);
   assert.equal(refund, true);
 });
+
+test("a refused connection is not maybe applied, unless the runtime may have sent the request before", async () => {
+  const inBun = Object.assign(new TypeError("Unable to connect"), { code: "ECONNREFUSED", syscall: "connect" });
+  // Deno also says this after it has silently repeated a request whose connection has broken.
+  const inDeno = new TypeError("fetch failed", { cause: new Error("client error (Connect): Connection refused") });
+  for (const error of [inBun, inDeno]) {
+    const client = new Chorus("http://server.invalid", { timeoutMs: 1_000, fetch: () => Promise.reject(error) });
+    await assert.rejects(client.set("k", 1), { code: "unreachable", maybeApplied: error === inDeno });
+  }
+});

@@ -20,6 +20,7 @@ function serve(...headers) {
     const wanted = request.headers["X-Chorus-Cluster"]?.split(" ");
     const isOwn = wanted?.[0] === id || (store?.startsWith("store=") && wanted?.includes(store));
     if (wanted && (!isOwn || wanted.includes(`from=${id}`))) {
+      if (network.hangsAfterRefusal) network.hung.add(number);
       return respond(503, { code: "other_cluster", detail: "another cluster", unsent: "other_cluster" });
     }
     if (pathname !== "/slots") network.served.push(id);
@@ -72,6 +73,15 @@ test("a client does not follow an empty cluster, or another restore of its own a
     assert.equal((await outcomeOf(client, "other_cluster")).maybeApplied, false);
     assert.deepEqual(new Set(network.served), new Set(["b"]));
   }
+});
+
+test("an attempt that the timeout cuts short does not hide that the server is of another cluster", async () => {
+  const network = serve("a");
+  const client = network.connect(2_000);
+  await outcomeOf(client, undefined);
+  network.headers[0] = "empty";
+  network.hangsAfterRefusal = true;
+  await assert.rejects(client.set("k", "v"), { code: "other_cluster", maybeApplied: true });
 });
 
 test("a client follows a cluster that descends from its own, and does not go back", async () => {

@@ -5,12 +5,13 @@ import { execFileSync } from "node:child_process";
 import dns from "node:dns";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { createServer as createPlainServer } from "node:http";
+import { createServer as createPlainServer, setGlobalProxyFromEnv } from "node:http";
 import { createServer } from "node:https";
-import { Socket } from "node:net";
+import { connect, Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import tls from "node:tls";
 import { pathToFileURL } from "node:url";
 import { Chorus } from "../src/index.js";
 import { fromKeyring } from "../src/node.js";
@@ -53,6 +54,47 @@ test("only a write that has had a connection is maybe applied", async (t) => {
   t.mock.method(dns, "lookup", () => {});
   writeFileSync(join(folder, "addresses.json"), '{"http": ["https://localhost:1"]}');
   await assert.rejects(fromKeyring(folder, { timeoutMs: 300 }).set("k", 1), { maybeApplied: false });
+});
+
+/** Has Node send HTTPS through a proxy, which answers each request for a tunnel with a function. */
+async function useProxy(t, onConnect) {
+  const proxy = createPlainServer().listen(0, "127.0.0.1");
+  const sockets = [];
+  proxy.on("connect", (request, socket) => {
+    sockets.push(socket.on("error", () => {}));
+    onConnect(request, socket);
+  });
+  await once(proxy, "listening");
+  const restore = setGlobalProxyFromEnv({ https_proxy: `http://127.0.0.1:${proxy.address().port}` });
+  t.after(() => {
+    restore();
+    proxy.close();
+    for (const socket of sockets) socket.destroy();
+  });
+}
+
+test("a write whose tunnel is refused or never opened is not maybe applied", async (t) => {
+  let isSilent = false;
+  await useProxy(t, (_, socket) => isSilent || socket.end("HTTP/1.1 403 Forbidden\r\n\r\n"));
+  for (isSilent of [false, true]) {
+    const writing = new Chorus("https://127.0.0.1:1", { timeoutMs: 500 }).set("k", 1);
+    await assert.rejects(writing, { code: "unreachable", maybeApplied: false });
+  }
+});
+
+test("a tunnel may take longer to open than a connection may be idle", async (t) => {
+  const folder = await keyringFor(t, (_, response) => response.end("[null]"));
+  const authorities = tls.getCACertificates();
+  tls.setDefaultCACertificates([readFileSync(join(folder, "ca.crt"), "utf8")]);
+  t.after(() => tls.setDefaultCACertificates(authorities));
+  await useProxy(t, (request, socket) => {
+    setTimeout(() => {
+      socket.write("HTTP/1.1 200 OK\r\n\r\n");
+      socket.pipe(connect(request.url.split(":")[1], "127.0.0.1").on("error", () => {})).pipe(socket);
+    }, 4_500);
+  });
+  const { http } = JSON.parse(readFileSync(join(folder, "addresses.json"), "utf8").slice(1));
+  assert.equal(await new Chorus(http).get("k"), null);
 });
 
 test("without a keyring, a client in Node needs no global fetch, and follows no redirect", async (t) => {

@@ -1,10 +1,17 @@
 """The time by which calls expire."""
 
+import asyncio
 import math
+import threading
 import time
 
 # The clocks are taken to agree unless their difference changes by this much.
 JUMP_SECONDS_MIN = 1
+
+# An event loop that runs no timer for longer counts as blocked. It is watched until the calls have been quiet for a
+# while, since an idle client should not wake its process.
+TICK_SECONDS = 0.1
+QUIET_SECONDS = 5
 
 
 def now() -> float:
@@ -54,6 +61,51 @@ class CallClock:
         start = max(since, paused_until)
         end = min(start + seconds, now())
         self._state = (paused + end - start, end)
+
+
+class Tick(threading.local):
+    """The timer that watches the event loop of a thread."""
+
+    loop: asyncio.AbstractEventLoop | None = None
+    due_at = math.inf
+    # When a call last asked for the time.
+    used_at = -math.inf
+    # The sum of the times by which earlier ones have come late.
+    blocked = 0.0
+
+
+class LoopClock(CallClock):
+    """Also omits the time in which the event loop is blocked, as by a burst of calls. No call can advance then."""
+
+    def __init__(self, can_pause: bool) -> None:
+        super().__init__(can_pause)
+        self._tick = Tick()
+
+    def now(self) -> float:
+        tick, moment = self._tick, time.monotonic()
+        try:
+            loop = asyncio.get_running_loop()
+        except RuntimeError:
+            # The garbage collector is ending a call whose loop is gone.
+            return super().now() - tick.blocked
+        tick.used_at = moment
+        if tick.loop is not loop:
+            self._begin_tick(loop)
+        return super().now() - tick.blocked - max(0, moment - tick.due_at)
+
+    def _begin_tick(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._tick.loop, self._tick.due_at = loop, time.monotonic() + TICK_SECONDS
+        loop.call_later(TICK_SECONDS, self._end_tick, loop)
+
+    def _end_tick(self, loop: asyncio.AbstractEventLoop) -> None:
+        tick = self._tick
+        if tick.loop is not loop:
+            return
+        tick.blocked += max(0, time.monotonic() - tick.due_at)
+        if tick.due_at - tick.used_at < QUIET_SECONDS:
+            self._begin_tick(loop)
+        else:
+            tick.loop = None
 
 
 class Deadline:

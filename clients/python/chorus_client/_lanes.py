@@ -162,9 +162,6 @@ class Lanes:
                 batch.is_second_try,
             )
             deadline = shipment.deadline
-            # A busy loop may have kept the lane from beginning.
-            if lane.deadline is None:
-                lane.advanced_at = deadline.start
             deadline.start = lane.start_of(next(reversed(batch.calls)))
             lane.deadline = deadline
             count = len(batch.sent or batch.calls)

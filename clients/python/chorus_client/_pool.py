@@ -56,9 +56,6 @@ class RequestDeadline(Deadline):
         """A small request that has its turn does not wait for the transfers of others, so they earn it no time."""
         self._ignoring = (self._ignored(), self._clock.paused() if ignores else None)
 
-    def restart(self) -> None:
-        self.start = self._clock.now()
-
     def wait_in(self, queue: "Queue | None") -> None:
         self.ignore_pauses(False)
         self._wait = (self._credit(), queue, self._clock.now())

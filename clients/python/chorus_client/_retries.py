@@ -64,8 +64,8 @@ class Retries:
         elif is_outage(error):
             self._may_have_arrived |= not unsent
         error.maybe_applied = self._is_write and self._may_have_arrived
-        # That another server is down says less than that one belongs to another cluster.
-        if not (unsent == "no_listener" and self.last_error and self.last_error.code == "other_cluster"):
+        # That a server is down or late says less than that one belongs to another cluster.
+        if not (error.code == "unreachable" and self.last_error and self.last_error.code == "other_cluster"):
             self.last_error = error
         self.failures += 1
 

@@ -12,7 +12,7 @@ from numbers import Number
 from typing import Any, NamedTuple, NoReturn
 from urllib.parse import urlsplit
 
-from ._clock import CallClock, Deadline, now
+from ._clock import CallClock, Deadline, LoopClock, now
 from ._clusters import HEADER, ClusterChoice
 from ._errors import ChorusError, check_type, is_outage
 from ._link import Limits, Transfer
@@ -95,7 +95,7 @@ class Servers:
 
     def __init__(self, runtime: Runtime, urls: list[str], token: str | None, timeout: float | None) -> None:
         self._arguments = (runtime, urls, token, timeout)
-        self.clock = CallClock(can_pause=timeout is None)
+        self.clock = (LoopClock if runtime.is_async else CallClock)(can_pause=timeout is None)
         if timeout is None:
             timeout = DEFAULT_TIMEOUT
         check_type("timeout", timeout, Number, "a number of seconds")
@@ -158,11 +158,7 @@ class Servers:
 
     async def send(self, request: Request) -> Reply:
         """Repeats a request until a server responds or the time is over. It must be safe to repeat."""
-        deadline = self.new_deadline()
-        if self.runtime.is_async:
-            # The loop begins all tasks of a gather before it attends to any socket, which can take long.
-            asyncio.get_running_loop().call_soon(deadline.restart)
-        return await self.resume(Retries(request), deadline)
+        return await self.resume(Retries(request), self.new_deadline())
 
     async def resume(self, retries: Retries, deadline: RequestDeadline) -> Reply:
         """The same for a request that may have had attempts already."""

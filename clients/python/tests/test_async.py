@@ -8,6 +8,7 @@ import socket
 import subprocess
 import sys
 import threading
+import time
 import unittest
 import uuid
 import warnings
@@ -105,6 +106,16 @@ class AsyncTests(unittest.IsolatedAsyncioTestCase):
         await self.publish_all("d", key="mine")
         self.assertEqual((await anext(live)).value, "d")
         self.assertEqual(await values_of(self.chorus.read(self.name, from_=newest.cursor)), ["d"])
+
+    async def test_the_time_in_which_the_loop_is_blocked_does_not_count_against_a_burst(self):
+        async def block():
+            await asyncio.sleep(0)
+            time.sleep(5.2)  # noqa: ASYNC251 - as a burst of a hundred thousand calls does
+
+        async with AsyncChorus(URL, timeout=5) as chorus:
+            calls = [chorus.publish(self.name, "v"), chorus.publish(self.name, "v", idempotency_key=self.name)]
+            calls += [chorus.get(f"{self.name}/{number}") for number in range(300)]
+            await asyncio.gather(*calls, block())
 
     async def test_a_bad_message_fails_alone(self):
         good, [bad] = await asyncio.gather(self.publish_all("ab"), self.publish_all("c", headers={"n": {}}))

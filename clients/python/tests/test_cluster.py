@@ -3,6 +3,7 @@
 import asyncio
 import json
 import logging
+import math
 import threading
 import unittest
 from collections.abc import Callable
@@ -24,7 +25,11 @@ class Network:
         self.headers = list(headers)
         self.unready: set[int] = set()
         self.served: list[str] = []
+        # After so many refusals, the servers hang until the test ends.
+        self.prompt_refusals = math.inf
+        self._has_ended = threading.Event()
         self.urls = [self._listen(test, number) for number in range(len(headers))]
+        test.addCleanup(self._has_ended.set)
 
     def _listen(self, test: unittest.TestCase, number: int) -> str:
         def respond(handler: BaseHTTPRequestHandler) -> None:
@@ -40,6 +45,8 @@ class Network:
 
         methods = {"do_GET": respond, "do_POST": respond, "log_message": lambda *_: None}
         server = ThreadingHTTPServer(("127.0.0.1", 0), type("Handler", (BaseHTTPRequestHandler,), methods))
+        # A server that has hung finds its connection closed.
+        server.handle_error = lambda *_: None
         threading.Thread(target=server.serve_forever, args=[0.02]).start()
         test.addCleanup(server.server_close)
         test.addCleanup(server.shutdown)
@@ -53,6 +60,9 @@ class Network:
         own, *words = header.split()
         is_own = wanted[:1] == [own] or any(word.startswith("store=") and word in wanted for word in words)
         if wanted and (not is_own or f"from={own}" in wanted):
+            if not self.prompt_refusals:
+                self._has_ended.wait()
+            self.prompt_refusals -= 1
             return 503, {"code": "other_cluster", "unsent": "other_cluster"}
         self.served.append(own)
         return 200, {}
@@ -99,9 +109,17 @@ class BlockingTests(unittest.TestCase):
             call = self.connect(network, timeout=3)
             call("set", "k", "v")
             network.headers[0] = other
-            # If the timeout falls into an attempt, the call rightly says that the server has not responded.
-            self.assertIn("other_cluster", (self.failure_of(call, "set", "k", "v").code for _ in range(5)))
+            self.assertEqual(self.failure_of(call, "set", "k", "v").code, "other_cluster")
             self.assertEqual(network.served, ["b"])
+
+    def test_an_attempt_that_the_timeout_cuts_short_does_not_hide_that_the_server_is_of_another_cluster(self) -> None:
+        network = Network(self, "a")
+        call = self.connect(network, timeout=3)
+        call("set", "k", "v")
+        network.headers[0] = "empty"
+        network.prompt_refusals = 1
+        error = self.failure_of(call, "set", "k", "v")
+        self.assertEqual((error.code, error.maybe_applied), ("other_cluster", True))
 
     def test_a_client_follows_a_cluster_that_descends_from_its_own_and_does_not_go_back(self) -> None:
         network = Network(self, "a", None)
