@@ -66,7 +66,8 @@ class Change:
 class Client:
     """A caller at one interface. A call returns when the interface has finished it, or raises a `Refusal`.
 
-    A moment is text, as a user would type it. Adapters pass it on unchanged if their interface takes text.
+    A moment is text, as a user would type it. Adapters pass it on unchanged if their interface takes text, but
+    turn the form of `text_of` into the time of their language.
     """
 
     def __init__(self, adapter: Adapter, access: Access, features: Sequence[str] = ()) -> None:

@@ -210,13 +210,3 @@ test("the past of a key has its values, and no refused write", async () => {
     [false, true, false],
   );
 });
-
-test("a read ends before a time", async () => {
-  const topic = unique();
-  await chorus.publish(topic, "early");
-  const to = new Date(Date.now() + 5);
-  // The server responds only when that time has come.
-  assert.deepEqual(await valuesOf(chorus.read(topic, { to })), ["early"]);
-  await chorus.publish(topic, "late");
-  assert.deepEqual(await valuesOf(chorus.read(topic, { to })), ["early"]);
-});

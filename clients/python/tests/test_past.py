@@ -40,10 +40,3 @@ class PastTests(unittest.TestCase):
     def test_a_time_without_a_zone_is_refused(self):
         with self.assertRaisesRegex(ValueError, "time zone"):
             chorus.get("key", at=datetime.now(timezone.utc).replace(tzinfo=None))
-
-    def test_a_read_ends_before_a_time(self):
-        topic = f"past-{uuid.uuid4()}"
-        chorus.publish(topic, "early")
-        to = datetime.now(timezone.utc)
-        chorus.publish(topic, "late")
-        self.assertEqual([message.value for message in chorus.read(topic, to=to)], ["early"])

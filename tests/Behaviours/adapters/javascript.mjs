@@ -23,6 +23,9 @@ const changeOf = ({ key, value, index, version, time, writer, cursor }) => ({
   cursor,
 });
 
+// A time that a Date holds exactly is passed as one, as most programs do.
+const momentOf = (text) => (/:\d\d\.\d{3}Z$/.test(text) && Date.parse(text) ? new Date(text) : text);
+
 async function take(stream, count) {
   const items = [];
   for await (const item of stream) {
@@ -32,7 +35,7 @@ async function take(stream, count) {
 }
 
 const operations = {
-  get: async (chorus, { key, at }) => (await chorus.get(key, { at }))?.value,
+  get: async (chorus, { key, at }) => (await chorus.get(key, { at: momentOf(at) }))?.value,
   version: async (chorus, { key }) => (await chorus.get(key)).version,
   list: (chorus, { prefix }) => Array.fromAsync(chorus.list(prefix), ({ key, value }) => [key, value]),
   set: (chorus, { key, value, ttl_seconds }) => chorus.set(key, value, { ttl: ttl_seconds && `${ttl_seconds}s` }),
@@ -61,7 +64,7 @@ const operations = {
   },
 
   history: (chorus, { prefix, from_, to }) =>
-    Array.fromAsync(chorus.history(prefix, { isPrefix: true, from: from_, to }), changeOf),
+    Array.fromAsync(chorus.history(prefix, { isPrefix: true, from: momentOf(from_), to: momentOf(to) }), changeOf),
   watch: async (chorus, { prefix, cursor, count }) =>
     (await take(chorus.watch(prefix, { from: cursor }), count)).map(changeOf),
   create_topic: (chorus, { topic, partitions, compact }) => chorus.createTopic(topic, { partitions, compact }),
@@ -73,7 +76,8 @@ const operations = {
     else for (const value of values) await publish(value);
   },
 
-  read: (chorus, { topic, from_, to }) => Array.fromAsync(chorus.read(topic, { from: from_, to }), messageOf),
+  read: (chorus, { topic, from_, to }) =>
+    Array.fromAsync(chorus.read(topic, { from: momentOf(from_), to: momentOf(to) }), messageOf),
   subscribe: async (chorus, { topic, key, cursor, count }) =>
     (await take(chorus.subscribe(topic, { keys: key, from: cursor }), count)).map(messageOf),
 
@@ -91,7 +95,7 @@ const operations = {
   },
 
   schedule: (chorus, { topic, value, name, at, idempotency_key }) =>
-    chorus.schedule(topic, value, { name, at, idempotencyKey: idempotency_key }),
+    chorus.schedule(topic, value, { name, at: momentOf(at), idempotencyKey: idempotency_key }),
   cancel_timer: (chorus, { topic, name }) => chorus.cancelTimer(topic, name),
 };
 

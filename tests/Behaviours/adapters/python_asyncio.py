@@ -8,7 +8,17 @@ from contextlib import aclosing
 from typing import Any
 
 from chorus_client import AsyncChorus
-from python_shared import Handler, add_steps, change_of, message_of, named_options, options_of, refusals, time_of
+from python_shared import (
+    Handler,
+    add_steps,
+    change_of,
+    message_of,
+    moments,
+    named_options,
+    options_of,
+    refusals,
+    time_of,
+)
 
 loop = asyncio.new_event_loop()
 threading.Thread(target=loop.run_forever, daemon=True).start()
@@ -34,7 +44,7 @@ class Adapter:
 
     @in_loop
     async def get(self, key, at=None):
-        entry = await self._chorus.get(key, at=at)
+        entry = await self._chorus.get(key, **moments(at=at))
         return entry and entry.value
 
     @in_loop
@@ -68,7 +78,10 @@ class Adapter:
 
     @in_loop
     async def history(self, prefix, from_=None, to=None):
-        return [change_of(change) async for change in self._chorus.history(prefix, is_prefix=True, from_=from_, to=to)]
+        return [
+            change_of(change)
+            async for change in self._chorus.history(prefix, is_prefix=True, **moments(from_=from_, to=to))
+        ]
 
     @in_loop
     async def watch(self, prefix, cursor, count):
@@ -90,7 +103,7 @@ class Adapter:
 
     @in_loop
     async def read(self, topic, from_=None, to=None):
-        return [message_of(message) async for message in self._chorus.read(topic, from_=from_, to=to)]
+        return [message_of(message) async for message in self._chorus.read(topic, **moments(from_=from_, to=to))]
 
     @in_loop
     async def subscribe(self, topic, key, cursor, count):

@@ -6,7 +6,17 @@ from itertools import islice
 from typing import Any
 
 from chorus_client import Chorus
-from python_shared import Handler, add_steps, change_of, message_of, named_options, options_of, refusals, time_of
+from python_shared import (
+    Handler,
+    add_steps,
+    change_of,
+    message_of,
+    moments,
+    named_options,
+    options_of,
+    refusals,
+    time_of,
+)
 
 
 class Adapter:
@@ -15,7 +25,7 @@ class Adapter:
 
     @refusals()
     def get(self, key, at=None):
-        entry = self._chorus.get(key, at=at)
+        entry = self._chorus.get(key, **moments(at=at))
         return entry and entry.value
 
     @refusals()
@@ -49,7 +59,9 @@ class Adapter:
 
     @refusals()
     def history(self, prefix, from_=None, to=None):
-        return [change_of(change) for change in self._chorus.history(prefix, is_prefix=True, from_=from_, to=to)]
+        return [
+            change_of(change) for change in self._chorus.history(prefix, is_prefix=True, **moments(from_=from_, to=to))
+        ]
 
     @refusals()
     def watch(self, prefix, cursor, count):
@@ -67,7 +79,7 @@ class Adapter:
 
     @refusals()
     def read(self, topic, from_=None, to=None):
-        return [message_of(message) for message in self._chorus.read(topic, from_=from_, to=to)]
+        return [message_of(message) for message in self._chorus.read(topic, **moments(from_=from_, to=to))]
 
     @refusals()
     def subscribe(self, topic, key, cursor, count):

@@ -1,5 +1,6 @@
 """What the adapters of both Python clients have in common."""
 
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import datetime
@@ -7,6 +8,8 @@ from typing import Any
 
 from chorus_client import ChorusError, Job, Message, RejectJob, Transaction
 from refusal import Refusal
+
+USUAL_TIME = re.compile(r":\d\d\.\d{3}Z$")
 
 
 @contextmanager
@@ -34,6 +37,11 @@ def options_of(access: dict[str, Any]) -> dict[str, Any]:
 
 def time_of(text: str) -> datetime:
     return datetime.fromisoformat(text.replace("Z", "+00:00"))
+
+
+def moments(**texts: str | None) -> dict[str, Any]:
+    """Passes a time in the table's usual form as a datetime, as most programs do, and any other text as it is."""
+    return {name: time_of(text) if USUAL_TIME.search(text or "") else text for name, text in texts.items()}
 
 
 def message_of(message: Message) -> dict[str, Any]:

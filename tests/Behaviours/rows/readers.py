@@ -22,13 +22,14 @@ def read_during_transactions(cell: Cell, keys: Sequence[str], read: Callable[[],
     with ThreadPoolExecutor() as pool:
         writer = pool.submit(write)
         try:
-            # On a busy machine the writer may pause, so only a read that it has overlapped proves anything.
-            overlapped = 0
-            while overlapped < 3 and not writer.done():
+            # On a busy machine the writer may pause, so this counts only the transactions during the reads.
+            overlaps: list[int] = []
+            while (len(overlaps) < 3 or sum(overlaps) < 60) and not writer.done():
                 before = commits[0]
                 values = read()
                 assert len(set(values)) == 1 and None not in values, f"the values are of several moments: {values}"
-                overlapped += commits[0] > before
+                if commits[0] > before:
+                    overlaps.append(commits[0] - before)
         finally:
             stop.set()
         writer.result()

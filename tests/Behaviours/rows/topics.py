@@ -22,14 +22,22 @@ def publish_around(cell: Cell, topic: str) -> tuple[str, str]:
 
 @row(SHARDED)
 def published_message_is_kept(cell: Cell) -> None:
-    """A publish is a write that later reads see. It creates its topic, and a key always has the same partition."""
-    created, wide = cell.name("created"), cell.name("wide")
-    cell.client.publish(created, "grüße", "second", key="k")
-    expect(contents_of(cell.other.read(created)), [(0, 0, "k", "grüße"), (0, 1, "k", "second")])
-    cell.other.create_topic(wide, partitions=64)
-    cell.other.publish(wide, "first", key="customer-7")
-    cell.client.publish(wide, "second", key="customer-7")
-    expect([message.offset for message in cell.other.read(wide)], [0, 1])
+    """A publish is a write that later reads see, and creates its topic."""
+    topic = cell.name("t")
+    cell.client.publish(topic, "grüße", "second", key="k")
+    expect(contents_of(cell.other.read(topic)), [(0, 0, "k", "grüße"), (0, 1, "k", "second")])
+
+
+@row()
+def key_has_one_partition(cell: Cell) -> None:
+    """Every interface sends a key to the same partition, whichever has created the topic."""
+    # The hash treats the last bytes apart, by the length modulo four.
+    topic, keys = cell.name("t"), ["a", "bc", "def", "order-17"]
+    cell.client.create_topic(topic, partitions=61)
+    for key in keys:
+        cell.client.publish(topic, "first", key=key)
+        cell.other.publish(topic, "second", key=key)
+    expect(len({(message.key, message.partition) for message in cell.other.read(topic)}), len(keys))
 
 
 @row(fail_over=True)

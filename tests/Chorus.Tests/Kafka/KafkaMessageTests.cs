@@ -1,5 +1,4 @@
 using System.Text;
-using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Confluent.Kafka;
 using Message = Confluent.Kafka.Message<string?, string?>;
@@ -129,29 +128,6 @@ public sealed class KafkaMessageTests(KafkaServer server)
         }
         Assert.Equal(
             Enumerable.Range(0, 500).Select(i => $"{i}"), _clients.Read(_topic, 500).Select(one => one.Message.Value));
-    }
-
-    [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public async Task A_key_has_the_same_partition_for_Kafka_HTTP_and_the_client_library(bool isCreatedByKafka)
-    {
-        using var producer = _clients.Producer(("partitioner", "murmur2_random"), ("linger.ms", "0"));
-        await using var store = new KeyValueStore(Waiting.PatientOptions(server.ClientAddress));
-        if (!isCreatedByKafka)
-            await store.Topic(_topic).CreateAsync(new TopicOptions { Partitions = 5 });
-        foreach (string key in (string[])["a", "bc", "def", "ghij", "order-17", "a longer key than the others"])
-        {
-            int partition = (await producer.ProduceAsync(_topic, new Message { Key = key })).Partition;
-            using HttpResponseMessage posted =
-                await server.Http.PostAsync($"topic/{_topic}/messages?key={key}", new StringContent("v"));
-            Assert.Equal(partition, (int)JsonNode.Parse(await posted.Content.ReadAsStringAsync())!["partition"]!);
-            Assert.Equal(partition, (await store.PublishAsync(_topic, "v", new() { Key = key })).Partition);
-            using HttpResponseMessage batch = await server.Http.PostAsync(
-                $"topic/{_topic}/messages?batch",
-                new StringContent($$"""[{"key":"{{key}}","value":"v"},{"key":"{{key}}","value":"w"}]"""));
-            Assert.Equal(partition, (int)JsonNode.Parse(await batch.Content.ReadAsStringAsync())![1]!["partition"]!);
-        }
     }
 
     [Fact]
