@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using System.Formats.Tar;
 using System.Security.Cryptography;
 using System.Text.RegularExpressions;
-using Chorus.Common.Hosting;
 
 namespace Chorus.Client.Cluster;
 

@@ -1,4 +1,3 @@
-using Microsoft.Extensions.Logging;
 using NetMQ;
 
 namespace Chorus.Common.Messaging;

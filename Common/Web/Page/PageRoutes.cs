@@ -1,4 +1,3 @@
-using Chorus.Common.Protocol;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
 

@@ -1,8 +1,6 @@
 using System.Buffers;
-using Chorus.Common.Health;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
-using Chorus.Common.Store;
 using Chorus.Raft;
 using Google.Protobuf;
 using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;

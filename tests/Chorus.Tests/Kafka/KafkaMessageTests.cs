@@ -1,5 +1,4 @@
 using System.Text;
-using Chorus.Common.Client;
 using Confluent.Kafka;
 using Message = Confluent.Kafka.Message<string?, string?>;
 
