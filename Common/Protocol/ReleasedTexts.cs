@@ -30,8 +30,4 @@ internal static class ReleasedTexts
     public static bool BlamesOtherThan(ConsumerPosition position, string refusal) =>
         refusal.Contains(JobRules.UnfinishedText, StringComparison.Ordinal)
         && !refusal.Contains($" {position.Offset} of partition {position.Partition}.", StringComparison.Ordinal);
-
-    /// <summary>Whether a server of 0.11.0 does not know a query. For one without a key, it blames the key.</summary>
-    public static bool SaysUnknownQuery(Code code, string message, ReadOnlySpan<byte> query) =>
-        code == Code.BadRequest && message == KvCommandView.Objection(query);
 }
