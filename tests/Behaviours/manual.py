@@ -10,11 +10,12 @@ from table import ROWS
 
 PAGE = ROOT / "docs/interfaces.md"
 
+HEAD = "# What each interface offers\n\n[Index of the manual](README.md)\n\n"
+
+# A longer page lists its contents, which PageNavigation.cs requires of the whole manual.
+SHORT_PAGE_WORDS_MAX = 1500
+
 INTRODUCTION = """\
-# What each interface offers
-
-[Index of the manual](README.md)
-
 A number in place of "yes" refers to the [notes](#notes), which say why the call is missing or what to use instead.
 One [table of behaviours](testing.md#the-table-of-behaviours) tests the [guarantees](guarantees.md) in every interface
 that has a call. This page is generated from it.
@@ -43,7 +44,11 @@ def page_text() -> str:
         lines += ["", "## Known faults", ""]
         for fault in exceptions.FAULTS:
             lines.append(f"- {', '.join(COLUMNS[column].title for column in fault.columns)}: {fault.description}")
-    return "\n".join(lines) + "\n"
+    body = "\n".join(lines) + "\n"
+    if len(body.split()) <= SHORT_PAGE_WORDS_MAX:
+        return HEAD + body
+    headings = re.findall(r"(?m)^## (.+)$", body)
+    return HEAD + "".join(f"- [{one}](#{one.lower().replace(' ', '-')})\n" for one in headings) + "\n" + body
 
 
 def problems() -> Iterator[str]:
