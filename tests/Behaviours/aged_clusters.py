@@ -94,7 +94,8 @@ class IdleReplica(SingleReplica):
         self.run("txn", "set old value", "publish messages old")
         lines = (json.dumps({"key": f"ballast{number}", "value": "x" * 500_000}) + "\n" for number in range(2))
         (self.folder / "ballast.jsonl").write_text("".join(lines), encoding="utf-8")
-        eventually("the log is cut", self._is_cut_after_more)
+        # The cut depends on the bytes that are written, so a busy machine may take any time.
+        assert any(self._is_cut_after_more() for _ in range(200)), "the log is not cut"
         self._replica.kill()
         # With the default limits, no further part is cut.
         self._start_replica(self._replica)
