@@ -26,9 +26,10 @@ internal sealed class GroupStatus(JsonObject? json, ChorusException? failure)
 
     public ulong? CommitIndex => (ulong?)NodeOf(Leader)?["commit_index"];
 
-    /// <summary>How far the time of the log is behind the clocks of all nodes that respond.</summary>
-    public TimeSpan LogLag =>
-        TimeSpan.FromMilliseconds(Items(json, "nodes").Min(node => (long?)node["clock_ahead_ms"]) ?? 0);
+    /// <summary>How far the time of the log is behind the clocks of a majority of the voters.</summary>
+    public TimeSpan LogLag => TimeSpan.FromMilliseconds(
+        Voters.Select(voter => (long?)NodeOf(voter)?["clock_ahead_ms"] ?? 0).OrderDescending()
+            .ElementAtOrDefault(Voters.Count() / 2));
 
     /// <summary>The voters as the leader knows them.</summary>
     public IEnumerable<string> Voters => Items(NodeOf(Leader), "members")

@@ -50,7 +50,7 @@ internal sealed class PublishCommand(CommandContext context)
     private readonly OrderedDictionary<string, FlagOption<string?>> _timerFlags = new()
     {
         ["after"] = TimerFlag("after", "DURATION", "set a timer for after a delay such as 90s, 1h30m or 7d"),
-        ["at"] = TimerFlag("at", "TIME", "set a timer for a time such as 2030-01-31T12:00:00Z; without an offset, UTC"),
+        ["at"] = TimerFlag("at", "TIME", "set a timer for a time such as 2030-01-31T12:00:00Z"),
         ["cron"] = TimerFlag("cron", "EXPRESSION", "set a timer that repeats, such as '30 2 * * *'; needs -timer"),
         ["zone"] = TimerFlag("zone", "ZONE", "the time zone of -cron, such as Europe/Berlin (default: UTC)"),
         ["timer"] = TimerFlag("timer", "NAME", "name the timer, and replace one of that name (default: a unique name)"),

@@ -63,6 +63,9 @@ internal sealed class DumpCommand(ToolContext context)
         LogExtent extent = folder.Extent;
         LogIndex from = start is null ? extent.First : FindFirst(folder, start);
         CheckRange(folder, from, to);
+        // Records behind a damage may exist, and the walk reports that.
+        if (end?.Index > extent.Limit.Index.Next.Value && folder.Damages.Count == 0)
+            throw PastException.IndexAhead(end.Index.Value, extent.Limit.Index.Value);
         if (end?.Time is not null && FindFirst(folder, end) is var after && after <= extent.Limit.Index)
             to = new LogIndex(Math.Max(after.Value, from.Value) - 1);
         LogIndex last = LogIndex.Min(to, extent.Limit.Index);
@@ -71,11 +74,17 @@ internal sealed class DumpCommand(ToolContext context)
         using var printer = new RecordPrinter(context.Output, table, folder.Commit);
         using var outcomes = new OutcomeSearch(folder.Storage);
         var walk = new LogWalk(reader, extent, from, last.Next);
+        PlacedNote? note = from > extent.First ? FolderMoments.NoteAt(folder, from.Previous) : null;
         while (walk.Read())
         {
-            ToolReading.CheckStop(walk.Header.Index, stop);
-            if (filter.Accepts(walk.Header, walk.Payload))
-                printer.Print(walk.Header, walk.Payload, OutcomeOf(walk, extent, outcomes));
+            RecordHeader header = walk.Header;
+            ToolReading.CheckStop(header.Index, stop);
+            if (TimeNote.Read(header.Kind, walk.Payload) is { } next)
+                note = new PlacedNote(header.Index.Value, header.TimeMicros, header.TimeMicros, next);
+            // Users copy these times to commands, which go by the clocks.
+            header = header with { TimeMicros = header.TimeMicros + ClockTimeline.AheadAt(note, header.TimeMicros) };
+            if (filter.Accepts(header, walk.Payload))
+                printer.Print(header, walk.Payload, OutcomeOf(walk, extent, outcomes));
         }
         ToolReading.CheckComplete(walk, folder);
         if (to > last)
@@ -123,7 +132,7 @@ internal sealed class DumpCommand(ToolContext context)
             throw ChorusException.Failed(
                 "not_there",
                 $"record {from} is not there: {folder.Location} ends with record {extent.Limit.Index}",
-                from.Value >= 1_000_000_000 ? $"If that is a Unix time, write @{from}" : "Use a smaller -from");
+                Moment.UnixTimeHint(from.Value) ?? "Use a smaller -from");
     }
 }
 

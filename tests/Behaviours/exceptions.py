@@ -27,6 +27,7 @@ KEYS = {
 CHANGES = {
     "watch": "watch keys from a cursor",
     "watch_position": "get a cursor before any change",
+    "watch_since": "watch keys from a moment",
     "get.at": "read a key as it was",
     "list.at": "list keys as they were",
     "history": "read the history of keys",
@@ -64,6 +65,7 @@ TIMERS = {
 }
 OPERATING = {
     "restore": "restore a backup to a moment",
+    "dump": "print the records of a backup or a Logger",
     "accept_clocks": "accept the clocks after a long pause",
 }
 GENERAL = {
@@ -96,7 +98,7 @@ LACKS = [
     Lack(
         (DOTNET, HTTP, *SMALL_CLIENTS, KAFKA, MEMCACHED),
         (*OPERATING,),
-        "Only the program `Client` does this.",
+        "Only the programs do this.",
     ),
     Lack(
         (KAFKA,),
@@ -132,6 +134,11 @@ LACKS = [
         (HTTP, *SMALL_CLIENTS),
         ("lock",),
         "Run the program under [`Client lock`](kvstore.md#run-a-command-under-a-lock).",
+    ),
+    Lack(
+        (DOTNET, HTTP, *SMALL_CLIENTS),
+        ("watch_since",),
+        "A watch begins at the present or at a cursor. Read the history for earlier changes.",
     ),
     Lack(
         (DOTNET, HTTP, *SMALL_CLIENTS),

@@ -211,6 +211,14 @@ class Client:
         """The index at which a restore of this folder would end."""
         return self._call("restore", backup=backup, to=to)
 
+    def dump(self, backup: str, *, key: str, from_: str) -> builtins.list[tuple[int, str]]:
+        """The index and the time of each command on a key."""
+        return self._call("dump", backup=backup, key=key, from_=from_)
+
+    def watch_since(self, prefix: str, *, from_: str) -> builtins.list[Change]:
+        """Waits for the first change since a moment."""
+        return [Change(**one) for one in self._call("watch_since", prefix=prefix, from_=from_)]
+
     def accept_clocks(self, *, confirmed: bool) -> None:
         self._call("accept_clocks", confirmed=confirmed)
 

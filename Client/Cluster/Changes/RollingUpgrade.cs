@@ -1,7 +1,6 @@
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
-using Chorus.Common.Replica;
 
 namespace Chorus.Client.Cluster;
 
@@ -116,7 +115,7 @@ internal sealed class RollingUpgrade(Launcher launcher)
             if (status.InMemory.FirstOrDefault() is { } node)
                 throw ChorusException.Failed("in_memory", $"{node} runs with -inmem: a restart loses its data");
             // An upgraded leader would refuse publishes in the middle of the upgrade.
-            if (status.LogLag.TotalMicroseconds > LogClock.ServedLagMicrosMax)
+            if (status.LogLag.TotalMicroseconds > TimeLimits.ServedLagMicrosMax)
             {
                 throw ChorusException.Failed(
                     "log_lags",

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
+using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 
@@ -42,8 +43,8 @@ internal sealed class BootFlags
             + "from a bucket; Loggers serve the history that it has, and upload to that bucket");
     private readonly FlagOption<string?> _cluster = Flag.Text(
         "cluster", "ID", "with -from: the cluster to restore, if the bucket has several");
-    private readonly FlagOption<string?> _to = Flag.Text(
-        "to", "INDEX|TIME", "with -from: an earlier state, as for Client restore");
+    private readonly FlagOption<Moment?> _to = MomentFlag.Of(
+        "to", "with -from: an earlier state, as for Client restore");
     private readonly FlagOption<bool> _allowMissing = Flag.Switch(
         "allow-missing", "with -from: continue although messages are missing or damaged").WithoutVariable();
 
@@ -78,7 +79,7 @@ internal sealed class BootFlags
         if (hostFile is not { Length: > 0 } && on is not (null or ClusterPlan.Local or ClusterPlan.Kubernetes))
             throw ChorusException.Usage("-on must be local, ssh:FILE or k8s, or systemd:FILE for services");
         string? from = parsed.Given(_from);
-        if (from is null && (parsed.Given(_cluster) ?? parsed.Given(_to)) is not null)
+        if (from is null && (parsed.Given(_cluster) ?? parsed.GetValue(_to)?.ToString()) is not null)
             throw ChorusException.Usage("-cluster and -to need -from");
         FlagChecks.Require(from is not null || !parsed.GetValue(_allowMissing), "-allow-missing needs -from");
         bool namesKeyring = parsed.GetResult("-keyring") is OptionResult { Implicit: false };
@@ -86,7 +87,7 @@ internal sealed class BootFlags
         {
             Restore = from is null
                 ? null
-                : new BootRestore(from, parsed.Given(_cluster), parsed.Given(_to))
+                : new BootRestore(from, parsed.Given(_cluster), parsed.GetValue(_to)?.ToString())
                 {
                     AllowsMissing = parsed.GetValue(_allowMissing),
                 }.Locate(folder),

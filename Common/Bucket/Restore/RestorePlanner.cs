@@ -1,3 +1,4 @@
+using Chorus.Common.Client;
 using System.Globalization;
 using Chorus.Common.Hosting;
 
@@ -60,7 +61,7 @@ internal sealed class RestorePlanner(string location, FolderListing listing, boo
     /// <exception cref="ChorusException">It cannot be restored.</exception>
     public RestorePlan ToIndex(ulong index, string? what = null) =>
         Find(one => one.Index <= index, records => records.Last >= index, plan => plan.Last >= index)
-        ?? throw NotThere(what ?? $"index {index}");
+        ?? throw NotThere(what ?? $"index {index}", Moment.UnixTimeHint(index));
 
     /// <summary>Plans the restore of the state just before a time, or of the newest if the log ends earlier.</summary>
     /// <exception cref="ChorusException">It cannot be restored.</exception>
@@ -105,14 +106,14 @@ internal sealed class RestorePlanner(string location, FolderListing listing, boo
         return new RestorePlan(one, [.. listing.ExtentsOf(one)!.Select(listing.SourceOf).OfType<ExtentObject>()], log);
     }
 
-    private ChorusException NotThere(string what)
+    private ChorusException NotThere(string what, string? cure = null)
     {
         List<RestorePlan> ranges = Ranges();
         if (ranges.Count > 0)
         {
             return ChorusException.Failed(
                 "not_there", $"{what} cannot be restored from {location}, which has {string.Join(", and ", ranges)}",
-                "Name one of those with -to; later writes are lost then. Logger verify shows what is missing");
+                cure ?? "Name one of those with -to; later writes are lost then. Logger verify shows what is missing");
         }
         return ChorusException.Failed(
             "not_there", $"nothing can be restored from {location}: it has no complete base",

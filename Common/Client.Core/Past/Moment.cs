@@ -48,6 +48,10 @@ public sealed record Moment
             throw new PastException(PastError.InvalidMoment, $"the range begins at {from}, after its end", "Swap them");
     }
 
+    /// <summary>The cure for an index that a log lacks, if it looks like a Unix time; otherwise null.</summary>
+    internal static string? UnixTimeHint(ulong index) =>
+        index >= 1_000_000_000 ? $"If that is a Unix time, write @{index}" : null;
+
     /// <summary>The time of a record.</summary>
     internal static DateTimeOffset TimeOf(long micros) =>
         DateTimeOffset.UnixEpoch.AddTicks(micros * TimeSpan.TicksPerMicrosecond);

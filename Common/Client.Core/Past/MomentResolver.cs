@@ -23,6 +23,10 @@ internal sealed class MomentResolver(PastSources log, CancellationToken cancella
 {
     // A leader of 0.12.0 appends its record at once, also if the time has not come.
     private static readonly TimeSpan RepeatPause = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan AheadMax = TimeSpan.FromMicroseconds(TimeLimits.AheadMicrosMax);
+
+    // A lag with which messages are published is closed within hours.
+    private static readonly TimeSpan WrongTimeMax = TimeSpan.FromDays(1);
 
     /// <summary>A key or prefix that the caller may read, which a server of 0.12.0 requires.</summary>
     public byte[] Key { get; init; } = [];
@@ -31,11 +35,12 @@ internal sealed class MomentResolver(PastSources log, CancellationToken cancella
     public bool NeedsState { get; init; }
 
     /// <summary>Finds a time that no log reaches back to. Messages outlast the log and its notes.</summary>
-    public static MessageCut CutBeforeLog(Moment time, PastException notKept) => notKept.BeginsWithWrongTime
-        ? throw new PastException(
-            PastError.UncertainTime, $"the time of the log was wrong around {time}, and that part of it is not kept",
-            $"Name an offset, or a time from {notKept.KeptFrom} on")
-        : new MessageCut(time.TimeMicros, time.TimeMicros);
+    public static MessageCut CutBeforeLog(Moment time, PastException notKept) =>
+        notKept.BeginsWithWrongTime && notKept.KeptFrom?.Time - time.Time < WrongTimeMax
+            ? throw new PastException(
+                PastError.UncertainTime, $"the time of the log was wrong around {time}, and that part is not kept",
+                $"Name an offset, or a time from {notKept.KeptFrom} on")
+            : new MessageCut(time.TimeMicros, time.TimeMicros);
 
     /// <summary>The last index of a range or a state.</summary>
     public async ValueTask<PastEnd> FindEndAsync(Moment moment)
@@ -50,6 +55,13 @@ internal sealed class MomentResolver(PastSources log, CancellationToken cancella
         PastPage page = await LocateAsync(0, moment.Index ?? log.End).ConfigureAwait(false);
         if (moment.Index is not null)
             return new PastEnd(log, page.Index, page.TimeMicros);
+        if (page.ClocksAheadMicros > TimeLimits.ServedLagMicrosMax)
+        {
+            throw new PastException(
+                PastError.UncertainTime,
+                "the time of the log is far behind the voters' clocks, so it is not known which keys have expired",
+                "Correct the clocks, or run Client accept-clocks");
+        }
         // A key is over at its expiry, even if the leader cannot write its removal.
         long nowMicros = Moment.FromDateTimeOffset(log.Time.GetUtcNow()).TimeMicros - page.ClocksAheadMicros;
         return new PastEnd(log, page.Index, Math.Max(page.TimeMicros, nowMicros));
@@ -89,17 +101,15 @@ internal sealed class MomentResolver(PastSources log, CancellationToken cancella
                 throw PastException.Uncertain(time, page, takesIndex: log.Group is null && !log.IsForTopic, log.Place);
             if (page.Index < log.End)
                 return new PastEnd(log, page.Index, Math.Max(page.TimeMicros, time.TimeMicros - page.LagMicros));
+            if (attempt > 0 && time.Time > log.Time.GetUtcNow() + AheadMax)
+                throw NotCome(time, $"it is {Moment.FromDateTimeOffset(log.Time.GetUtcNow())} here");
             if (attempt > 1 && log.Time.GetElapsedTime(start) >= log.Patience)
                 throw NotClosed(time, page, "the log has not reached it");
             if (attempt > 0)
                 await Task.Delay(RepeatPause, log.Time, cancellation).ConfigureAwait(false);
             ClientResult result = await log.AskEnd(time.TimeMicros, cancellation).ConfigureAwait(false);
             if (result.Code == Code.Refused && result.Payload.Span.SequenceEqual(RefusalReason.Future))
-            {
-                throw new PastException(
-                    PastError.InvalidMoment, $"{time} has not come yet; {result.Message}",
-                    "Name an earlier time, or now. If a clock is wrong, correct it");
-            }
+                throw NotCome(time, result.Message);
             if (!result.IsOk)
                 throw NotClosed(time, page, result.Message);
             log.End = Math.Max(log.End, result.Index);
@@ -133,6 +143,10 @@ internal sealed class MomentResolver(PastSources log, CancellationToken cancella
             NeedsState = NeedsState,
         },
         cancellation);
+
+    private static PastException NotCome(Moment time, string present) => new(
+        PastError.InvalidMoment, $"{time} has not come yet; {present}",
+        "Name an earlier time, or now. If a clock is wrong, correct it");
 
     private PastException NotClosed(Moment time, PastPage last, string cause) => new(
         PastError.Unavailable, $"no record{log.Place} is as late as {time}, and none can be added: {cause}",

@@ -53,7 +53,7 @@ public sealed class PastException : ChorusClientException
     /// <summary>The refusal of an index that a log has not reached.</summary>
     internal static PastException IndexAhead(ulong index, ulong end) => new(
         PastError.InvalidMoment, $"index {index} has not come yet; the log ends at {end}",
-        index >= 1_000_000_000 ? $"If that is a Unix time, write @{index}" : $"Name an index up to {end}");
+        Moment.UnixTimeHint(index) ?? $"Name an index up to {end}");
 
     /// <summary>The failure for a page with <see cref="PastPage.Types.State.Uncertain"/>.</summary>
     /// <param name="time">The time that was asked for.</param>

@@ -1,3 +1,4 @@
+using Chorus.Common.Client;
 using System.Buffers;
 using System.Globalization;
 using Chorus.Common.Hosting;
@@ -38,7 +39,8 @@ internal sealed class StateReplay
         if (to > end)
         {
             throw ChorusException.Failed(
-                "not_there", $"-to {to}: {folder.Location} ends at index {end}", "Name an earlier one");
+                "not_there", $"-to {to}: {folder.Location} ends at index {end}",
+                Moment.UnixTimeHint(to.Value.Value) ?? "Name an earlier one");
         }
         _until = to ?? end;
         if (folder.Damages.Count == 0 && folder.Identity is { IsObserver: true, NodeId: BackupRun.NodeName }

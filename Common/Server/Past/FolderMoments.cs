@@ -19,28 +19,21 @@ internal static class FolderMoments
     /// <exception cref="PastException">The time is uncertain.</exception>
     public static PastPage Locate(LogFolder folder, Moment time, ClockTimeline? timeline = null)
     {
-        var index = new PastIndex(folder.Storage, PastLog.BlockBytes);
-        index.Begin(folder.Extent);
+        PastPage page =
+            Examine(folder, time, times => times.Locate(time.TimeMicros, folder.Extent.Limit.Index.Value, timeline));
+        return page.State == PageState.Uncertain ? throw PastException.Uncertain(time, page, true) : page;
+    }
+
+    /// <summary>The last note up to a record; null if none is near, or the log is damaged there.</summary>
+    public static PlacedNote? NoteAt(LogFolder folder, LogIndex record)
+    {
         try
         {
-            PastPage page = new PastTimes(folder.Storage, index, folder.Extent)
-                .Locate(time.TimeMicros, folder.Extent.Limit.Index.Value, timeline);
-            return page.State == PageState.Uncertain ? throw PastException.Uncertain(time, page, true) : page;
+            return Examine(folder, Moment.FromIndex(record.Value), times => times.NoteAt(record.Value));
         }
-        catch (FileNotFoundException)
+        catch (ChorusException)
         {
-            throw ChorusException.Failed(
-                "changed", $"a file of {folder.Location} was removed while it was read", "Run the command again");
-        }
-        catch (LogCorruptionException damage)
-        {
-            throw new ChorusException(
-                ExitCodes.Corruption, "corruption", $"the time {time} cannot be found: {damage.Message}",
-                "Name an index before the damage. Logger dump shows the records up to there", damage);
-        }
-        finally
-        {
-            index.End();
+            return null;
         }
     }
 
@@ -76,6 +69,31 @@ internal static class FolderMoments
             $"Use a newer backup or a Logger. To take what is there, write -to {newest}");
     }
 
+    private static T Examine<T>(LogFolder folder, Moment moment, Func<PastTimes, T> find)
+    {
+        var index = new PastIndex(folder.Storage, PastLog.BlockBytes);
+        index.Begin(folder.Extent);
+        try
+        {
+            return find(new PastTimes(folder.Storage, index, folder.Extent));
+        }
+        catch (FileNotFoundException)
+        {
+            throw ChorusException.Failed(
+                "changed", $"a file of {folder.Location} was removed while it was read", "Run the command again");
+        }
+        catch (LogCorruptionException damage)
+        {
+            throw new ChorusException(
+                ExitCodes.Corruption, "corruption", $"the time {moment} cannot be found: {damage.Message}",
+                "Name an index before the damage. Logger dump shows the records up to there", damage);
+        }
+        finally
+        {
+            index.End();
+        }
+    }
+
     private static LogIndex FindInEarlierRecords(LogFolder folder, Moment time, string name)
     {
         foreach (LogFolder earlier in RecordArchive.Earlier(folder.Location).Select(LogFolder.Open))
@@ -107,11 +125,17 @@ internal static class FolderMoments
         if (page is { State: PageState.NotKept, Index: > 0 })
             return null;
         // The log may begin right after a snapshot, or be empty.
+        ClockCut cut =
+            (timeline ?? Examine(folder, time, times => times.TimelineAround(time.TimeMicros))).Find(time.TimeMicros);
         foreach (LogIndex index in PastOrigin.Snapshots(folder.Storage, folder.Extent))
         {
             using SnapshotReader snapshot = SnapshotReader.Open(folder.Storage, SnapshotNames.Of(index));
-            if (snapshot.Header.Last.TimeMicros < time.TimeMicros)
-                return new PastPage { Index = index.Value, TimeMicros = snapshot.Header.Last.TimeMicros };
+            long lastMicros = snapshot.Header.Last.TimeMicros;
+            if (lastMicros >= cut.Micros)
+                continue;
+            if (cut.Doubt is not { } doubt || lastMicros < doubt.FromMicros)
+                return new PastPage { Index = index.Value, TimeMicros = lastMicros };
+            throw PastException.Uncertain(time, PastTimes.PageOf(doubt, index.Value - 1, index.Value), false);
         }
         return null;
     }

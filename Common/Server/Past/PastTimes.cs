@@ -19,8 +19,10 @@ internal sealed class PastTimes(IStorage storage, PastIndex index, LogExtent ext
     {
         if (clocksMicros == 0)
             return Describe(last);
+        bool isCut = timeline is null && extent.First.Value > 1 && extent.First <= extent.Limit.Index;
         timeline ??= TimelineAround(clocksMicros);
-        if (timeline.FirstOfCutLog is { } first && clocksMicros <= first.ClocksAt(first.TimeMicros))
+        if (timeline.FirstOfCutLog(isCut ? TimeAt(extent.First.Value) : null) is { } first
+            && clocksMicros <= first.ClocksAt(first.TimeMicros))
             return new PastPage { State = PageState.NotKept, Index = first.Index };
         ClockCut cut = timeline.Find(clocksMicros);
         ulong? next = FirstAt(cut.Micros);
@@ -28,20 +30,21 @@ internal sealed class PastTimes(IStorage storage, PastIndex index, LogExtent ext
         if (next <= extent.First.Value && extent.First.Value > 1)
             return new PastPage { State = PageState.NotKept };
         if (cut.Doubt is { } doubt && FirstAt(doubt.FromMicros) is { } doubtful && doubtful != next)
-        {
-            return new PastPage
-            {
-                State = PageState.Uncertain,
-                AfterIndex = doubtful - 1,
-                LastIndex = next - 1 ?? extent.Limit.Index.Value,
-                CertainUntilMicros = doubt.CertainUntilMicros,
-                CertainFromMicros = doubt.CertainFromMicros,
-            };
-        }
+            return PageOf(doubt, doubtful - 1, next - 1 ?? extent.Limit.Index.Value);
         PastPage page = Describe(Math.Min(last, next - 1 ?? last));
         page.LagMicros = clocksMicros - cut.Micros;
         return page;
     }
+
+    /// <summary>A page which says that a time lies between two indexes.</summary>
+    public static PastPage PageOf(ClockDoubt doubt, ulong after, ulong last) => new()
+    {
+        State = PageState.Uncertain,
+        AfterIndex = after,
+        LastIndex = last,
+        CertainUntilMicros = doubt.CertainUntilMicros,
+        CertainFromMicros = doubt.CertainFromMicros,
+    };
 
     /// <summary>A page with an index and its time.</summary>
     public PastPage Describe(ulong found)
@@ -55,24 +58,28 @@ internal sealed class PastTimes(IStorage storage, PastIndex index, LogExtent ext
     }
 
     /// <summary>How far the clocks were ahead of a record.</summary>
-    public long AheadAt(ulong record, long timeMicros)
+    public long AheadAt(ulong record, long timeMicros) => ClockTimeline.AheadAt(NoteAt(record), timeMicros);
+
+    /// <summary>The last note up to a record, if one is near.</summary>
+    public PlacedNote? NoteAt(ulong record)
     {
         if (record < extent.First.Value || record == 0)
-            return 0;
+            return null;
         PastBlock block = index.BlockAt(record);
         if (_before?.Block != block.First)
             _before = (block.First, NoteBefore(block));
         PlacedNote? note = _before.Value.Note;
         foreach (PlacedNote own in block.Notes)
             note = own.Index <= record ? own : note;
-        return note is null || timeMicros - note.TimeMicros > ClockTimeline.ValidMicros ? 0 : note.AheadAt(timeMicros);
+        return note;
     }
 
     private PlacedNote? NoteBefore(in PastBlock block) =>
         ClockTimeline.Near(RunsFrom(block.First - 1, isBackward: true))
             .FirstOrDefault(run => run.Notes.Length > 0).Notes?[^1];
 
-    private ClockTimeline TimelineAround(long timeMicros)
+    /// <summary>The notes that concern a time.</summary>
+    public ClockTimeline TimelineAround(long timeMicros)
     {
         ulong end = extent.Limit.Index.Value;
         ulong middle = extent.Limit.Index < extent.First ? end : index.BlockAtTime(timeMicros)?.First ?? end;

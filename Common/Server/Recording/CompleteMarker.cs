@@ -2,34 +2,56 @@ using Chorus.Common.Backup;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
+using Chorus.Raft;
 
 namespace Chorus.Common.Hosting;
 
-/// <summary>Keeps the <see cref="CompleteMark"/> of a Logger's folder up to date. Used by the Logger's loop.</summary>
+/// <summary>
+/// Keeps the <see cref="CompleteMark"/> of an idle Logger's folder up to date. While records come, the last one says as
+/// much. Used by the Logger's loop.
+/// </summary>
 internal sealed class CompleteMarker(
-    IStorage directory, LogView view, FollowingView following, RecordedPast past, IClock clock)
+    IStorage directory, LogView view, FollowingView following, LeaderQuestions leader, IClock clock)
 {
-    private const long IntervalMicros = 1_000_000;
+    // The pause doubles, so that a log which stays idle puts little load on a thin link.
+    private const long PauseMicrosMin = 1_000_000;
+    private const long PauseMicrosMax = 8_000_000;
 
-    private long _dueMicros = long.MinValue;
+    private LogIndex? _end;
+    private long _pauseMicros;
+    private long _dueMicros;
+    private Task<CompleteMark?>? _confirming;
 
     /// <summary>Once a round.</summary>
     public void Work()
     {
-        if (clock.MonotonicMicros < _dueMicros)
+        if (view.Extent?.Limit.Index is not { } end)
             return;
-        _dueMicros = clock.MonotonicMicros + IntervalMicros;
-        // The age comes first: it holds only for an extent that is read after it.
-        if (past.Age is not { } age || view.Extent is not { } extent)
-            return;
-        long ownErrorMicros = Math.Max(0, following.Newest!.ClockAheadMs) * 1_000;
-        long timeMicros = clock.UnixMicros - ownErrorMicros - (long)age.TotalMicroseconds;
-        // While records come, the last one says as much.
-        if (timeMicros <= extent.Limit.TimeMicros)
-            return;
+        if (end != _end)
+        {
+            _end = end;
+            Pause(PauseMicrosMin);
+        }
+        if (_confirming is { IsCompleted: true })
+        {
+            // A Logger that is not live may have other records at those indexes.
+            if (_confirming.Result is { TimeMicros: > 0 } mark && mark.Index <= end
+                && following.Newest is { State: "live" })
+                Store(mark);
+            _confirming = null;
+            Pause(Math.Min(2 * _pauseMicros, PauseMicrosMax));
+        }
+        if (_confirming is null && clock.MonotonicMicros >= _dueMicros)
+            _confirming = leader.ConfirmEndAsync();
+    }
+
+    private void Pause(long micros) => (_pauseMicros, _dueMicros) = (micros, clock.MonotonicMicros + micros);
+
+    private void Store(CompleteMark mark)
+    {
         try
         {
-            new CompleteMark(extent.Limit.Index, timeMicros).Overwrite(directory);
+            mark.Overwrite(directory);
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {

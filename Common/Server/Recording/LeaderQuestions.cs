@@ -1,3 +1,4 @@
+using Chorus.Common.Backup;
 using Chorus.Common.Client;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
@@ -34,12 +35,38 @@ internal sealed class LeaderQuestions(LogView view, Keyring? keys) : IDisposable
         return new ClientResult(Code.NotLeader, default, 0, "it knows no replica at present", "");
     }
 
+    /// <summary>Lets a leader confirm where the log ends, as for a backup; null if none does. The task does not fail.
+    /// </summary>
+    public Task<CompleteMark?> ConfirmEndAsync() => Task.Factory.StartNew(
+        () => LeaderConfirmation.Find(AskReplicas, CancellationToken.None), CancellationToken.None,
+        TaskCreationOptions.LongRunning, TaskScheduler.Default);
+
     public void Dispose()
     {
         lock (_lock)
         {
             _isClosed = true;
             _client?.DisposeAsync().AsTask().Wait();
+        }
+    }
+
+    private Status[] AskReplicas()
+    {
+        try
+        {
+            if (Connect() is not { } client)
+                return [];
+            Task<Status?[]> answers = Task.WhenAll(client.Options.Servers.Select(server => client.StatusAsync(server)));
+            // Another cluster may have taken the addresses over.
+            return
+            [
+                .. answers.GetAwaiter().GetResult().OfType<Status>()
+                    .Where(status => status.ClusterId.Span.SequenceEqual(client.Options.Cluster.ToByteArray())),
+            ];
+        }
+        catch (Exception error) when (error is ObjectDisposedException or FormatException or ChorusClientException)
+        {
+            return [];
         }
     }
 

@@ -171,7 +171,7 @@ internal sealed class RecordedCluster : IDisposable
             _options.Id, _directory.Storage, _view, _host.KeepBytes, _context, _clock, _logger, _remote, _reserve);
         _leader = new LeaderQuestions(_view, _options.Keys ?? _host.Keys);
         var past = new RecordedPast(_directory.Storage, _view, _following, _leader, () => _source!.StateBase);
-        _complete = new CompleteMarker(_directory.Storage, _view, _following, past, _clock);
+        _complete = new CompleteMarker(_directory.Storage, _view, _following, _leader, _clock);
         var socket = new ZmqTransferServer(_context, At(_options.TransferEndpoint), transferFlag, null, _logger)
         {
             Clients =

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Chorus.Common.Client;
 using Chorus.Common.Log;
 using Chorus.Common.Past;
@@ -14,16 +15,17 @@ internal sealed class RecordedPast(
     // Further queries are refused as overloaded, and their clients send them again.
     private const int QueriesMax = 256;
 
-    // A recording that is at most this old stands for the present if the client ports are out of reach.
-    private static readonly TimeSpan AgeMax = TimeSpan.FromSeconds(3);
+    // If the client ports are out of reach, a question waits so long for the recording to pass the present.
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
 
     private readonly PastLog _log = new(storage, view, stateBase);
     private readonly Lock _lock = new();
     private Task _last = Task.CompletedTask;
     private int _waiting;
 
-    /// <summary>How long ago the Logger was known to have all committed records; null if it is not live.</summary>
-    public TimeSpan? Age => following.Newest is { State: "live", ContactAgeMicros: { } ageMicros } report
+    // How long ago the Logger was known to have all committed records; null if it is not live.
+    private TimeSpan? Age => following.Newest is { State: "live", ContactAgeMicros: { } ageMicros } report
         && view.Extent?.Limit.Index >= report.Commit
             ? TimeSpan.FromMicroseconds(ageMicros + FollowingView.IntervalMicros)
             : null;
@@ -33,10 +35,18 @@ internal sealed class RecordedPast(
     {
         if (following.Newest is { State: "searching" or "removed" or "given up" })
             return new ClientResult(Code.NotLeader, default, 0, "this Logger is cut off from its cluster", "");
+        long start = Stopwatch.GetTimestamp();
         ClientResult result = await leader.AskEndAsync(closesMicros, cancellation).ConfigureAwait(false);
-        // The age comes first: it holds only for an extent that is read after it.
-        bool standsIn = !result.IsOk && closesMicros == 0 && Age <= AgeMax;
-        return standsIn ? new ClientResult(Code.Ok, default, view.Extent!.Limit.Index.Value, "", "") : result;
+        if (result.IsOk || closesMicros != 0)
+            return result;
+        for (long failure = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(failure) < Patience;)
+        {
+            // The age comes first: it holds only for an extent that is read after it.
+            if (Age <= Stopwatch.GetElapsedTime(start))
+                return new ClientResult(Code.Ok, default, view.Extent!.Limit.Index.Value, "", "");
+            await Task.Delay(Pause, cancellation).ConfigureAwait(false);
+        }
+        return result;
     }
 
     /// <summary>Answers a command that its caller may send. The task does not fail.</summary>

@@ -9,6 +9,7 @@ from typing import Any
 from refusal import Refusal
 
 CLIENT = str(Path(os.environ.get("PROGRAMS", Path(__file__).resolve().parents[3] / "bin")) / "Client")
+LOGGER = str(Path(CLIENT).with_name("Logger"))
 
 HANDLER = """
 value=$(cat)
@@ -132,12 +133,19 @@ class Adapter:
     def restore(self, backup, to):
         return self._run("restore", backup, "-dry-run", *flags(to=to, data=f"{backup}.node", id="new"))[0]["index"]
 
+    def dump(self, backup, key, from_):
+        records = self._run("dump", backup, *flags(key=key, from_=from_), program=LOGGER)
+        return [(record["index"], record["time"]) for record in records]
+
+    def watch_since(self, prefix, from_):
+        return [change_of(line) for line in self._run("watch", prefix, *flags(from_=from_, count=1))]
+
     def accept_clocks(self, confirmed):
         self._run("accept-clocks", *(["-yes"] if confirmed else []))
 
-    def _run(self, *words: str, text: str = "") -> Any:
+    def _run(self, *words: str, text: str = "", program: str = CLIENT) -> Any:
         done = subprocess.run(
-            [CLIENT, "-o", "json", *words],
+            [program, words[0], "-o", "json", *words[1:]] if program == LOGGER else [program, "-o", "json", *words],
             env=os.environ | self._variables,
             input=text,
             capture_output=True,

@@ -9,7 +9,7 @@ from datetime import datetime, timedelta, timezone
 from threading import Event
 
 from operations import Client, text_of, time_of
-from table import ADMIN, IDLE, LAGGING, LOGGER, PREFIX, SHARDED, Cell, expect, now, refused, row
+from table import ADMIN, IDLE, LAGGING, LOGGER, PREFIX, SHARDED, UNCONFIRMED, Cell, expect, now, refused, row
 
 A_TIME = r"\d{4}-\d\d-\d\dT[\d:.]+Z"
 
@@ -61,6 +61,11 @@ def history_to(client: Client, scene: Scene, moment: str) -> int:
     return len(client.history(scene.name, to=moment))
 
 
+def watch_from(client: Client, scene: Scene, moment: str) -> int:
+    """A watch that goes on. It would wait for ever after the second write."""
+    return int(client.watch_since(scene.name, from_=moment)[0].value or 0) - 1
+
+
 def read_from(client: Client, scene: Scene, moment: str) -> int:
     return 2 - len(client.read(scene.name, from_=moment))
 
@@ -87,10 +92,13 @@ CHANGING: tuple[Use, ...] = (trim, reset)
 ALL: tuple[Use, ...] = (*OF_KEYS, read_from, read_to, *CHANGING)
 
 
-def rule(uses: tuple[Use, ...], *settings: str) -> Callable[[Callable[[Cell, Use], None]], None]:
+Rule = Callable[[Cell, Use], None]
+
+
+def rule(uses: tuple[Use, ...], *settings: str) -> Callable[[Rule], Rule]:
     """Adds a row for each use."""
 
-    def add(check: Callable[[Cell, Use], None]) -> None:
+    def add(check: Rule) -> Rule:
         for use in uses:
 
             def check_use(cell: Cell, use: Use = use) -> None:
@@ -98,6 +106,7 @@ def rule(uses: tuple[Use, ...], *settings: str) -> Callable[[Callable[[Cell, Use
 
             check_use.__name__ = f"{use.__name__}_{check.__name__}"
             row(only=tuple(one for one in settings if one != LOGGER or use not in CHANGING))(check_use)
+        return check
 
     return add
 
@@ -106,6 +115,7 @@ def in_an_hour() -> str:
     return text_of(datetime.now(timezone.utc) + timedelta(hours=1))
 
 
+@rule((watch_from,), ADMIN, PREFIX, LAGGING)
 @rule(ALL, ADMIN, PREFIX, LOGGER, SHARDED, LAGGING)
 def goes_by_the_clocks(cell: Cell, use: Use) -> None:
     """A time, in any zone, lies between the writes before and after it, also while the log's time is wrong."""
@@ -116,7 +126,7 @@ def goes_by_the_clocks(cell: Cell, use: Use) -> None:
     expect(use(cell.client.in_zone("America/Los_Angeles"), scene, text_of(in_tokyo)), 1)
 
 
-@rule(ALL, ADMIN, LOGGER)
+@rule((*ALL, watch_from), ADMIN, LOGGER)
 def needs_a_zone(cell: Cell, use: Use) -> None:
     """A time without a zone is refused, and the error spells it with one."""
     scene = set_scene(cell)
@@ -130,11 +140,14 @@ def needs_a_zone(cell: Cell, use: Use) -> None:
 @rule(ALL, ADMIN, LOGGER, SHARDED)
 def takes_now_and_ages(cell: Cell, use: Use) -> None:
     """An age counts back from the present, and `now` comes after every acknowledged write."""
-    scene = set_scene(cell)
-    expect(use(cell.client, scene, "10m ago"), 0)
+    cell.client.needs("text_moments")
+    expect(use(cell.client, set_scene(cell), "10m ago"), 0)
     expect(use(cell.client, set_scene(cell, "again"), "now"), 2)
+    # A slow call only moves the moment further from the first write.
+    assert use(cell.client, set_scene(cell, "recent", margin_seconds=0.2), "100ms") >= 1
 
 
+@rule((watch_from,), ADMIN, PREFIX)
 @rule(ALL, ADMIN, PREFIX, LOGGER, SHARDED)
 def refuses_the_future(cell: Cell, use: Use) -> None:
     """A time that has not come is refused, and nothing is removed."""
@@ -146,7 +159,7 @@ def refuses_the_future(cell: Cell, use: Use) -> None:
     expect(first_offset(scene), 0)
 
 
-@rule(OF_KEYS, ADMIN, LOGGER)
+@rule((*OF_KEYS, watch_from), ADMIN, LOGGER)
 def refuses_an_index_ahead(cell: Cell, use: Use) -> None:
     """A Unix time that was meant as a time is no index of the log, and the error says how to write it."""
     with refused("invalid") as refusal:
@@ -154,7 +167,7 @@ def refuses_an_index_ahead(cell: Cell, use: Use) -> None:
     assert "@1896091200" in refusal.message, refusal.message
 
 
-@rule(ALL, LAGGING)
+@rule((*ALL, watch_from), LAGGING)
 def refuses_a_skipped_time(cell: Cell, use: Use) -> None:
     """A time around which the clocks were set is refused, and the error names times that work."""
     cell.client.needs("checked_moments")
@@ -265,6 +278,32 @@ def restore_needs_a_time_that_its_source_has_reached(cell: Cell) -> None:
     assert first <= cell.client.restore(backup, to=scene.between) < second
     with refused("invalid"):
         cell.client.in_zone("Europe/Berlin").restore(backup, to=scene.between.removesuffix("Z"))
+    with refused("not_there") as refusal:
+        cell.client.restore(backup, to="1896091200")
+    assert "@1896091200" in refusal.message, refusal.message
+    time.sleep(1.5)
     with refused("not_reached") as refusal:
-        cell.client.restore(backup, to=in_an_hour())
+        cell.client.restore(backup, to=now())
     assert cell.client.restore(backup, to=re.findall(r"-to (\d+)", refusal.message)[0]) >= second
+
+
+@row(only=(ADMIN, LAGGING))
+def dump_prints_times_that_commands_take(cell: Cell) -> None:
+    """A dump from a time begins with the next write, and a restore to the time that it prints ends before that."""
+    cell.client.needs("dump")
+    scene = set_scene(cell, margin_seconds=1.5)
+    first, second = (change.index for change in cell.other.history(scene.name))
+    backup = str(cell.cluster.folder / cell.name("backup"))
+    cell.cluster.run("backup", "-out", backup)
+    index, printed = cell.client.dump(backup, key=scene.name, from_=scene.between)[0]
+    expect(index, second)
+    assert first <= cell.client.restore(backup, to=printed) < second
+    with refused("invalid"):
+        cell.client.in_zone("Europe/Berlin").dump(backup, key=scene.name, from_=scene.between.removesuffix("Z"))
+
+
+@row(only=(UNCONFIRMED,))
+def present_serves_no_expired_key(cell: Cell) -> None:
+    """`now` is no way round the guard for a large lag."""
+    with refused("clock_lag"):
+        cell.client.get("expiring", at="now")

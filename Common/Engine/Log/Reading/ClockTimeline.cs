@@ -55,10 +55,20 @@ internal sealed class ClockTimeline
         EndOutdatedNote(lastMicros);
     }
 
-    /// <summary>
-    /// The first note, if the log begins within a difference. Earlier times cannot be converted then.
+    /// <summary>The first note, if the log may begin within a difference. Earlier times cannot be converted then.
     /// </summary>
-    public PlacedNote? FirstOfCutLog => _notes is [_, { Note.Cause: NoteCause.Repeat } first, ..] ? first : null;
+    /// <param name="cutMicros">The time of the first record, if earlier ones were removed.</param>
+    public PlacedNote? FirstOfCutLog(long? cutMicros) => _notes switch
+    {
+        [_, { Note.Cause: NoteCause.Repeat } first, ..] => first,
+        // The previous leader's notes would have come again, unless the log was cut shortly before its end.
+        [_, { Note.Cause: NoteCause.Election } first, ..] when first.PreviousMicros - cutMicros <= ValidMicros => first,
+        _ => null,
+    };
+
+    /// <summary>How far the clocks were ahead of a record, by the last note up to it.</summary>
+    public static long AheadAt(PlacedNote? note, long timeMicros) =>
+        note is null || timeMicros - note.TimeMicros > ValidMicros ? 0 : note.AheadAt(timeMicros);
 
     /// <summary>The runs of a search, up to where the clocks have agreed with the log for a while.</summary>
     public static IEnumerable<NotedRun> Near(IEnumerable<NotedRun> runs)

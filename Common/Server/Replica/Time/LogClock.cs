@@ -1,4 +1,5 @@
 using Chorus.Common.Log;
+using Chorus.Common.Protocol;
 using Chorus.Raft;
 using Microsoft.Extensions.Logging;
 
@@ -34,9 +35,6 @@ internal sealed class LogClock
     /// It covers a weekend, and is less than half of the default retention of Kafka's topics.
     /// </summary>
     public const long PauseMicrosMax = 3 * DayMicros;
-
-    /// <summary>The largest lag with which the replicas serve everything. Short pauses leave less.</summary>
-    public const long ServedLagMicrosMax = 3_600_000_000;
 
     /// <summary>The largest lag that the leader skips by itself, if nothing expires or fires by that.</summary>
     public const long HarmlessLagMicrosMax = 30 * DayMicros;
@@ -124,15 +122,15 @@ internal sealed class LogClock
     /// </summary>
     public long? LagMicros { get; private set; }
 
-    /// <summary>The same if it exceeds <see cref="ServedLagMicrosMax"/>; else 0.</summary>
+    /// <summary>The same if it exceeds <see cref="TimeLimits.ServedLagMicrosMax"/>; else 0.</summary>
     public long UnconfirmedLagMicros
     {
         get
         {
-            if (LagMicros <= ServedLagMicrosMax)
+            if (LagMicros <= TimeLimits.ServedLagMicrosMax)
                 return 0;
             // Reads are answered before the first look at the clocks, and between the leader's jump and the next look.
-            return ClocksAheadMicros is { } lagMicros and > ServedLagMicrosMax ? lagMicros : 0;
+            return ClocksAheadMicros is { } lagMicros and > TimeLimits.ServedLagMicrosMax ? lagMicros : 0;
         }
     }
 

@@ -15,11 +15,8 @@ namespace Chorus.Common.Store;
 /// </remarks>
 internal sealed class TimeClosings(ReplicaContext replica)
 {
-    // A time that is further ahead of the voters' clocks is refused. Clocks may differ by less.
-    private const long AheadMicrosMax = 5_000_000;
-
     // After this a read is refused as overloaded. Its client may have gone, or sends it again.
-    private const long WaitMicrosMax = 2 * AheadMicrosMax;
+    private const long WaitMicrosMax = 2 * TimeLimits.AheadMicrosMax;
 
     private static readonly byte[] Report = ShardCommand.Report();
 
@@ -36,7 +33,8 @@ internal sealed class TimeClosings(ReplicaContext replica)
         long clocksMicros = replica.TimeNotes.ClocksAt(replica.Time.NowMicros);
         // The notes follow a step of the clocks only after a moment, so the time waits if any of them has reached it.
         long latestMicros = Math.Max(replica.Clock.UnixMicros, replica.Time.Voters.Agreed()?.NotPassedMicros ?? 0);
-        if (_node.Role == Role.Leader && asked.ClosesMicros > Math.Max(clocksMicros, latestMicros) + AheadMicrosMax)
+        long limitMicros = Math.Max(clocksMicros, latestMicros) + TimeLimits.AheadMicrosMax;
+        if (_node.Role == Role.Leader && asked.ClosesMicros > limitMicros)
         {
             _responder.Refuse(
                 target, Code.Refused, RefusalReason.Future, $"it is {TimeText.Of(clocksMicros)} at the cluster", "");
