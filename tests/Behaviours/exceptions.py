@@ -58,7 +58,7 @@ TOPICS = {
 }
 TIMERS = {
     "schedule": "set a timer",
-    "schedule.text_moments": "give its time as any text",
+    "schedule.text_moments": "write its time as text",
     "schedule.idempotency_key": "give it an idempotency key",
     "cancel_timer": "cancel a timer",
     "timers": "list timers",
@@ -70,8 +70,8 @@ OPERATING = {
 }
 GENERAL = {
     "checked_moments": "rely on the [rules for moments](past.md#moments)",
-    "text_moments": "write a moment as text, such as `10m`",
-    "passing_refusals": "learn at once of a refusal that may pass, as for wrong clocks",
+    "text_moments": "write a past moment as text, such as `10m`",
+    "passing_refusals": "get an error at once while the clocks are in doubt",
     "logger": "connect to a Logger",
 }
 SECTIONS = {
