@@ -396,8 +396,10 @@ internal static class ReplCommand
 {
     public static Command Create(CommandContext context)
     {
+        // The replicas have a switch of this name, whose value is no file.
         FlagOption<string?> history = Flag.Path(
-            "history", "FILE|off", "command history file (default: ~/.local/state/chorus/history)");
+            "history", "FILE|off", "command history file (default: ~/.local/state/chorus/history)")
+            .WithVariableIf(text => text.ToLowerInvariant() is not ("true" or "false" or "1" or "0" or "on" or "yes"));
         return new Command(
             "repl", "Reads commands line by line: get, set, delete, ls, cas, incr, txn, publish, subscribe, status, "
                 + "help, exit. On a terminal, Tab completes commands, keys and topics, and the arrow keys recall "

@@ -5,7 +5,7 @@ using Microsoft.Net.Http.Headers;
 namespace Chorus.Web;
 
 /// <summary>
-/// Refuses a request with a parameter or a condition that its route would ignore. Otherwise <c>?tll=60</c> would
+/// Refuses a request with a parameter, a condition or a body that its route would ignore. Otherwise <c>?tll=60</c> would
 /// write a key that never expires.
 /// </summary>
 internal static class InputGate
@@ -24,7 +24,8 @@ internal static class InputGate
         HttpRequest request = context.Request;
         if (context.RoutePattern() is not { } pattern || RouteInputs.Of(request, pattern) is not { } inputs)
             return next(context);
-        Problem? problem = CheckParameters(request, pattern, inputs) ?? CheckConditions(request, inputs.Conditions);
+        Problem? problem = CheckParameters(request, pattern, inputs) ?? CheckConditions(request, inputs.Conditions)
+            ?? CheckBody(request);
         return problem is null ? next(context) : problem.AnswerAsync(context);
     }
 
@@ -89,6 +90,14 @@ internal static class InputGate
             return Unsupported(IdempotencyHeader, "Leave the header out, or write keys with POST /txn, which takes it");
         return null;
     }
+
+    // The caller may have meant the body to limit what is deleted.
+    private static Problem? CheckBody(HttpRequest request) =>
+        HttpMethods.IsDelete(request.Method) && request.ContentLength > 0
+            ? Problem.BadRequest(
+                "a DELETE cannot have a body",
+                "Leave it out. For a condition use If-Match or POST /txn, and for a part of a topic its route trim")
+            : null;
 
     private static Problem Unsupported(string header, string cure) =>
         Problem.BadRequest($"this request does not support {header}", cure);

@@ -5,7 +5,7 @@ using Google.Protobuf;
 
 namespace Chorus.Common.Client;
 
-/// <summary>An object that a user wrote. Unknown fields are refused, and null counts as absent.</summary>
+/// <summary>An object that a user wrote. Unknown and repeated fields are refused, and null counts as absent.</summary>
 internal readonly struct JsonFields
 {
     private readonly JsonElement _json;
@@ -13,9 +13,18 @@ internal readonly struct JsonFields
     /// <summary>Checks that it is an object with no other fields than these.</summary>
     public JsonFields(JsonElement json, params string[] known)
     {
-        if (json.ValueKind != JsonValueKind.Object
-            || !json.EnumerateObject().All(field => known.Contains(field.Name)))
-            throw Invalid($"expected a JSON object with only these fields: {string.Join(", ", known)}");
+        if (json.ValueKind != JsonValueKind.Object)
+            throw NotOnly(known);
+        Span<bool> isGiven = stackalloc bool[known.Length];
+        foreach (JsonProperty field in json.EnumerateObject())
+        {
+            int place = Array.IndexOf(known, field.Name);
+            if (place < 0)
+                throw NotOnly(known);
+            if (isGiven[place])
+                throw Invalid($"the field {known[place]} is given more than once");
+            isGiven[place] = true;
+        }
         _json = json;
     }
 
@@ -49,6 +58,16 @@ internal readonly struct JsonFields
         ? "a string has half of a surrogate pair, which is left when text is cut within an emoji. "
             + "Cut it between characters; in JavaScript, toWellFormed() repairs it"
         : detail);
+
+    /// <summary>For fields without which a request reaches further. JavaScript writes NaN as null.</summary>
+    public void RefuseNull(params ReadOnlySpan<string> names)
+    {
+        foreach (string name in names)
+        {
+            if (_json.TryGetProperty(name, out JsonElement value) && value.ValueKind == JsonValueKind.Null)
+                throw Invalid($"{name} is null; give it a value, or leave it out");
+        }
+    }
 
     public long? Integer(string name, long least, long most) => this[name] switch
     {
@@ -86,6 +105,9 @@ internal readonly struct JsonFields
             (_, null, _) => throw Invalid($"{name}_hex excludes {name}"),
             _ => throw Invalid($"{name}_base64 must be a string in base 64, and excludes {name}"),
         };
+
+    private static JsonFieldException NotOnly(string[] known) =>
+        Invalid($"expected a JSON object with only these fields: {string.Join(", ", known)}");
 
     // A document finds an invalid string only when it is read.
     private static void ReadEscapedStrings(ReadOnlySpan<byte> body)

@@ -62,6 +62,8 @@ internal readonly record struct PostedMessage(TopicMessage Message, int? Partiti
         }
         if (fields.Boolean("tombstone") == true && (message.HasValue || !message.HasKey))
             throw JsonFields.Invalid("a tombstone needs a key, and cannot have a value");
+        if (fields.Boolean("tombstone") == false && message.HasKey && !message.HasValue)
+            throw JsonFields.Invalid("a message with a key needs a value, or it would be a tombstone");
         int? partition = (int?)fields.Integer("partition", 0, TopicLimits.PartitionsMax - 1);
         // Beside an offset, topic and partition say where the message was read.
         if (fields["offset"] is not null)

@@ -74,6 +74,7 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         (string name, string consumer) = (TopicRequest.TopicOf(context), TopicRequest.ConsumerToMove(context));
         byte[] body = await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false);
         var fields = new JsonFields(JsonFields.Parse(body), "from", "to", "partition", "fifo", "order_by_key");
+        fields.RefuseNull("from", "partition");
         (TopicPlace? from, TopicPlace? to) =
             (OffsetRoutes.PlaceOf(fields, "from"), OffsetRoutes.PlaceOf(fields, "to"));
         int? partition = (int?)fields.Integer("partition", 0, TopicLimits.PartitionsMax - 1)

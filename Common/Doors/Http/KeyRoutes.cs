@@ -153,8 +153,9 @@ internal sealed class KeyRoutes
     // POST /join {"id": "node3", "addr": "host:port"}: names a node that is then started with -join.
     private async Task JoinAsync(HttpContext context)
     {
-        JsonElement json = Parse(await KeyRequest.BodyOfAsync(context, _budget).ConfigureAwait(false));
-        if (TextOf(json, "id") is not { } id || TextOf(json, "addr") is not { } address)
+        byte[] body = await KeyRequest.BodyOfAsync(context, _budget).ConfigureAwait(false);
+        var fields = new JsonFields(Parse(body), "id", "addr");
+        if (fields.Text("id") is not { } id || fields.Text("addr") is not { } address)
         {
             throw new ProblemException(Problem.BadRequest(
                 "id or addr is missing", """Send {"id": "node3", "addr": "HOST:PORT of its -raft"}"""));
@@ -167,11 +168,6 @@ internal sealed class KeyRoutes
         if (!result.IsSuccess)
             throw new ProblemException(Problem.Of(result));
     }
-
-    private static string? TextOf(JsonElement json, string name) =>
-        json.TryGetProperty(name, out JsonElement value) && value.ValueKind == JsonValueKind.String
-            ? value.GetString()
-            : null;
 
     private static JsonElement Parse(byte[] body) =>
         body.Length > 0 && JsonFields.TryParse(body) is { ValueKind: JsonValueKind.Object } json

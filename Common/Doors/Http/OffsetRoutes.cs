@@ -35,6 +35,7 @@ internal sealed class OffsetRoutes(TopicRequests requests, ITopicPages pages, Bo
         string name = TopicRequest.TopicOf(context);
         byte[] body = await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false);
         var fields = new JsonFields(JsonFields.Parse(body), "before", "partition");
+        fields.RefuseNull("partition");
         TopicPlace before = PlaceOf(fields, "before")
             ?? throw JsonFields.Invalid("before must name the first message to keep, or be end");
         int? partition = (int?)fields.Integer("partition", 0, TopicLimits.PartitionsMax - 1);

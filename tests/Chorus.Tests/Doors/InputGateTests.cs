@@ -21,6 +21,26 @@ public sealed class InputGateTests(DoorServers servers)
         Assert.Equal(HttpStatusCode.NotFound, (await SendAsync("GET", $"key/{_name}")).Status);
     }
 
+    [Theory]
+    [InlineData("DELETE", "topic/NAME", """{"before": 1}""", "cannot have a body")]
+    [InlineData("POST", "topic/NAME/trim", """{"before": "end", "partition": null}""", "partition is null")]
+    [InlineData("POST", "topic/NAME/trim", """{"before": 0, "before": "end"}""", "more than once")]
+    [InlineData("PUT", "topic/NAME/consumer/c", """{"from": null, "to": "end"}""", "from is null")]
+    [InlineData("POST", "topic/NAME/messages?batch", """[{"key": "k", "tombstone": false}]""", "needs a value")]
+    [InlineData("POST", "join", """{"id": "n9", "addr": "127.0.0.1:1", "voter": false}""", "only these fields")]
+    public async Task No_part_of_a_body_is_ignored(string method, string path, string body, string cause)
+    {
+        (await servers.Http.PostAsync($"topic/{_name}/messages", new StringContent("kept"))).Dispose();
+        using var request = new HttpRequestMessage(new HttpMethod(method), path.Replace("NAME", _name));
+        request.Content = new StringContent(body);
+
+        using HttpResponseMessage response = await servers.Http.SendAsync(request);
+
+        Assert.Equal(HttpStatusCode.BadRequest, response.StatusCode);
+        Assert.Contains(cause, await response.Content.ReadAsStringAsync());
+        Assert.Contains("kept", (await SendAsync("GET", $"topic/{_name}/messages")).Text);
+    }
+
     [Fact]
     public async Task Every_route_refuses_an_unknown_parameter_and_a_date()
     {
