@@ -28,12 +28,17 @@ SERVERS_MAX = 20
 
 @dataclass(frozen=True)
 class Grant:
-    """What a caller may do, as for `Client access new`."""
+    """What a caller may do, as for `Client access new`. With `later_role`, that replaces the role afterwards."""
 
     role: str
     prefixes: tuple[str, ...] = ()
     consume: tuple[str, ...] = ()
+    consumers: tuple[str, ...] = ()
+    later_role: str | None = None
 
+
+# A `later_role`: the caller's files name none, like a public key that was copied by hand.
+NO_ROLE = "none"
 
 ADMINISTRATOR = Grant("client")
 
@@ -50,6 +55,7 @@ class Access:
     caller: str | None = None
     token: str | None = None
     zone: str = "UTC"
+    timeout_seconds: int = 100
 
 
 def eventually(what: str, probe: Callable[[], T | None]) -> T:
@@ -231,12 +237,31 @@ class SecureCluster(Cluster):
         flags = ["-role", grant.role]
         flags += [word for prefix in grant.prefixes for word in ("-prefix", prefix)]
         flags += [word for prefix in grant.consume for word in ("-consume", prefix)]
+        flags += [word for consumer in grant.consumers for word in ("-consumer", consumer)]
         self.run("access", "new", name, *flags)
         token = self.run("access", "token", name, *flags).strip()
         # A server that knows the token has also read the key, which is the older file.
         running = [server for server in self.servers if server.is_started]
         eventually(f"all servers know {name}", lambda: all(knows(server, name, token) for server in running))
+        if grant.later_role:
+            self._change_role(name, grant.later_role)
+            role = None if grant.later_role == NO_ROLE else grant.later_role
+            eventually(f"{name} has its later role", lambda: all(role_at(one, token) == role for one in running))
         return {"keyring": self._keyring, "caller": name, "token": token}
+
+    def _change_role(self, name: str, role: str) -> None:
+        key, token = (Path(self._keyring, "trusted", name + end) for end in (".key", ".token"))
+        for file in (key, token):
+            if role == NO_ROLE:
+                lines = file.read_text("utf-8").splitlines(keepends=True)
+                draft = file.with_suffix(".tmp")
+                draft.write_text("".join(line for line in lines if not line.lstrip().startswith("role")), "utf-8")
+                draft.replace(file)
+            else:
+                self.run("access", "trust", str(file), "-role", role)
+            # Servers read keys and tokens apart, twice a second, and only the token shows when they have.
+            if file is key:
+                time.sleep(1)
 
     def _variables(self) -> dict[str, str]:
         return super()._variables() | {"CHORUS_KEYRING": self._keyring}
@@ -244,6 +269,10 @@ class SecureCluster(Cluster):
 
 def knows(server: Server, name: str, token: str) -> bool:
     return (server.get("/access", token) or {}).get("name") == name
+
+
+def role_at(server: Server, token: str) -> str | None:
+    return (server.get("/access", token) or {}).get("role")
 
 
 class ShardedStore(Cluster):

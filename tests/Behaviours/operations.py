@@ -14,6 +14,7 @@ from columns import Adapter
 # What an interface calls an error, for each code that rows test. Any other code is passed on as it is.
 CODES = {
     "denied": ["forbidden", *(f"{what}AuthorizationFailed" for what in ("Topic", "Group", "TransactionalId"))],
+    "untrusted": ["unauthorized", "key_refused", "Local_Authentication"],
     "invalid": ["bad_request", "usage", "invalid_moment", "invalid_argument", "client_error"],
     "no_topic": ["UnknownTopicOrPart", "Local_UnknownTopic"],
     "no_key": ["InvalidRecord"],
@@ -83,6 +84,10 @@ class Client:
         """Ends the cell if exceptions.py says that the interface lacks this."""
         if exceptions.reason_against(feature, self._adapter.name):
             raise NotOffered(feature)
+
+    def with_timeout(self, seconds: int) -> "Client":
+        """For the shell and .NET, which go on trying while no server trusts their key."""
+        return Client(self._adapter, replace(self.access, timeout_seconds=seconds), self._features)
 
     def get(self, key: str, *, at: str | None = None, stale: bool | None = None) -> str | None:
         return self._call("get", key=key, at=at, stale=stale)
@@ -238,6 +243,9 @@ class Client:
 
     def _refusal(self, code: str, message: str) -> Refusal:
         code = next((common for common, others in CODES.items() if code in others), code)
+        # .NET and memcached have no code for a key or token that is not trusted.
+        if "does not trust the CURVE key" in message or "authentication failure" in message:
+            code = "untrusted"
         # The shell, .NET and memcached have no code for a denial, but only its message names the caller.
         if code in ("invalid", "refused") and self.access.caller and self.access.caller.startswith("caller"):
             code = "denied" if self.access.caller in message else code

@@ -32,7 +32,8 @@ def change_of(line: dict[str, Any]) -> dict[str, Any]:
 
 class Adapter:
     def __init__(self, access: dict[str, Any]) -> None:
-        self._variables = {"CHORUS_SERVERS": ",".join(access["servers"]), "CHORUS_TIMEOUT": "60", "TZ": access["zone"]}
+        self._variables = {"CHORUS_SERVERS": ",".join(access["servers"]), "TZ": access["zone"]}
+        self._variables["CHORUS_TIMEOUT"] = str(access["timeout_seconds"])
         if access["keyring"]:
             self._variables |= {"CHORUS_KEYRING": access["keyring"], "CHORUS_AS": access["caller"]}
 

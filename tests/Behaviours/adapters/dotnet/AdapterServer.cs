@@ -5,7 +5,8 @@ using System.Text.Json;
 namespace Chorus.Behaviours;
 
 /// <summary>All that an adapter needs to connect.</summary>
-internal sealed record Access(string[] Servers, string[] Kafka, string? Keyring, string? Caller, string? Token);
+internal sealed record Access(
+    string[] Servers, string[] Kafka, string? Keyring, string? Caller, string? Token, int TimeoutSeconds);
 
 /// <summary>An error of the interface, with the code that the interface has for it.</summary>
 internal sealed record Refusal(string Code, string Message);

@@ -21,7 +21,7 @@ internal sealed class DotnetAdapter
         {
             Servers = access.Servers,
             Keys = access.Keyring is null ? null : Keyring.Open(access.Keyring, access.Caller!),
-            Timeout = TimeSpan.FromSeconds(100),
+            Timeout = TimeSpan.FromSeconds(access.TimeoutSeconds),
         };
         _store = new KeyValueStore(_options);
         _staleStore = new(() => new KeyValueStore(_options with { Reads = ReadMode.Stale }));
@@ -33,6 +33,7 @@ internal sealed class DotnetAdapter
         ClientException refused => new(AdapterServer.SnakeCase(refused.Result.Code), error.Message),
         TopicException refused => new(AdapterServer.SnakeCase(refused.Error), error.Message),
         PastException refused => new(AdapterServer.SnakeCase(refused.Error), error.Message),
+        ChorusClientException { InnerException: ClientException cause } => RefusalOf(cause),
         ChorusClientException => new(error.GetType().Name, error.Message),
         ConditionFailedException => new("condition_failed", ""),
         ArgumentException => new("invalid_argument", error.Message),

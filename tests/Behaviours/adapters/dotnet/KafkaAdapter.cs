@@ -21,6 +21,7 @@ internal sealed class KafkaAdapter
             _config.SaslMechanism = SaslMechanism.Plain;
             _config.SaslUsername = access.Caller;
             _config.SaslPassword = access.Token;
+            LogIn();
         }
         // A producer asks for its id at once, which is a write.
         _producer = new(() => NewProducer(transactionalId: null));
@@ -151,6 +152,19 @@ internal sealed class KafkaAdapter
             Offset found = consumer.OffsetsForTimes([time], Patience)[0].Offset;
             return new(partition, found == Offset.End ? bounds.High : found);
         }
+    }
+
+    // librdkafka tells only its error handler of a refused token, and lets each call run into its timeout.
+    private void LogIn()
+    {
+        var refusal = new TaskCompletionSource<Error>();
+        using IAdminClient probe = new AdminClientBuilder(Settings()).SetErrorHandler((_, error) =>
+        {
+            if (error.Code == ErrorCode.Local_Authentication)
+                refusal.TrySetResult(error);
+        }).Build();
+        if (Task.WaitAny(refusal.Task, probe.DescribeClusterAsync()) == 0)
+            throw new KafkaException(refusal.Task.Result);
     }
 
     private Dictionary<string, string> Settings() => new(_config);
