@@ -346,6 +346,19 @@ public sealed class LoggerRestoreTests : IDisposable
         Assert.Equal(["restore", Folder("log0")], restore.Arguments(withoutLogger));
     }
 
+    // A process, because a keyring is process-wide.
+    [Fact]
+    public async Task A_restore_that_has_a_keyring_marks_data_that_does_not_show_one()
+    {
+        await RecordFilesAsync(1);
+        using var client = new ProgramProcess("Client");
+
+        client.Launch(["restore", Folder("log0"), "-data", Folder("n0"), "-id", "n0", "-keyring", Folder("keys")]);
+
+        Assert.Equal(0, client.AwaitExit());
+        Assert.Throws<ChorusException>(() => KeyringMarker.Check(Folder("n0"), keyring: null, TokenRule.Unneeded));
+    }
+
     [Theory]
     [InlineData(KeyringMarker.Name)]
     [InlineData(RecordedServerKeys.Name)]
