@@ -47,15 +47,19 @@ internal sealed class GroupClient(ClusterTarget target, ClusterPlan plan, int gr
         return result.IsOk ? (int?)Parse(result.Output)?["enabled"] : null;
     }
 
-    /// <summary>What <c>doctor</c> finds of some kinds; nothing if the group does not respond.</summary>
-    public async Task<IEnumerable<Finding>> DiagnoseAsync(FindingKind[] kinds)
+    /// <summary>What <c>doctor</c> finds of some kinds; null if it has failed.</summary>
+    public async Task<Finding[]?> DiagnoseAsync(FindingKind[] kinds)
     {
         ProgramResult result = await TryAsync(["doctor"], StatusSeconds).ConfigureAwait(false);
+        if (Parse(result.Output)?["findings"] is not JsonArray findings)
+            return null;
         return
-            from finding in Parse(result.Output)?["findings"]?.AsArray().OfType<JsonNode>() ?? []
-            from kind in kinds
-            where (string?)finding["code"] == kind.Code
-            select kind.Of($"{finding["message"]}", $"{finding["cure"]}");
+        [
+            .. from finding in findings.OfType<JsonNode>()
+               from kind in kinds
+               where (string?)finding["code"] == kind.Code
+               select kind.Of($"{finding["message"]}", $"{finding["cure"]}"),
+        ];
     }
 
     /// <summary>Removes those members that the leader lists, and whose names meet a condition.</summary>

@@ -26,8 +26,7 @@ internal sealed record Denial(string Message, string Cure)
             case Ruling.OthersConsumer:
                 return OfConsumer(caller, resource.ConsumerName, "");
             case Ruling.OthersDeadLetters:
-                JobRules.TrySplitDeadLetters(resource.Name, out _, out string consumer);
-                return OfConsumer(caller, consumer, ", or use its dead letters");
+                return OfDeadLetters(caller, resource.Name);
             default:
                 return new Denial(
                     LimitOf(caller),
@@ -52,6 +51,17 @@ internal sealed record Denial(string Message, string Cure)
             caller.HasToken
                 ? $"Use a token with the role {role}: Client access token NAME -role {role}"
                 : $"Trust it as a {role} on all servers: Client access trust FILE -role {role}");
+    }
+
+    private static Denial OfDeadLetters(Principal caller, ReadOnlySpan<byte> name)
+    {
+        JobRules.TrySplitDeadLetters(name, out ReadOnlySpan<byte> source, out string consumer);
+        if (!caller.Has(Rights.Write, Resource.Topic(source)))
+            return OfConsumer(caller, consumer, ", or use its dead letters");
+        return new Denial(
+            $"{caller.Description} may not use the dead letters of another's consumer with a dot in its name, because "
+                + "they could be those of another topic",
+            "Add the name of that dead-letter topic to the grant's prefixes");
     }
 
     // The name has not been validated yet, and the message goes into the log.

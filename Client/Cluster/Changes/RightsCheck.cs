@@ -12,6 +12,10 @@ internal static class RightsCheck
     private static readonly FindingKind[] Kinds =
         [FindingCatalogue.KeyWithoutRole, FindingCatalogue.ConsumerNotGranted, FindingCatalogue.GrantsDiffer];
 
+    private static readonly Finding NotChecked = FindingCatalogue.ConsumerNotGranted.Of(
+        "Client doctor has failed, so any caller may be among those that the upgrade refuses",
+        "Run it yourself, with the cluster's keyring");
+
     /// <summary>Refuses a key without a role, and asks for <c>-yes</c> if another caller may be refused.</summary>
     public static async Task RunAsync(Launcher launcher)
     {
@@ -23,7 +27,7 @@ internal static class RightsCheck
         GroupStatus status = await client.StatusAsync().ConfigureAwait(false);
         if (!status.Voters.Select(status.VersionOf).OfType<string>().Any(ConsumerGrantAdvice.IsDue))
             return;
-        Finding[] findings = [.. await client.DiagnoseAsync(Kinds).ConfigureAwait(false)];
+        Finding[] findings = await client.DiagnoseAsync(Kinds).ConfigureAwait(false) ?? [NotChecked];
         if (Array.Find(findings, finding => finding.Kind == FindingCatalogue.KeyWithoutRole) is { } key)
             throw ChorusException.Failed("keys", key.Message, key.Cure);
         foreach (Finding finding in findings)

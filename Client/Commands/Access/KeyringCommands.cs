@@ -122,7 +122,10 @@ internal sealed class KeyringCommands
                     return TokenCommand.Change(_context, parsed, _keyring, path, _grant.ReadChange(parsed));
                 KeyFile key = KeyFile.Read(path);
                 CheckName(key.Name);
-                KeyFile? before = KeyringFolder.ReadIfValid(TrustedPath(key.Name));
+                // A trusted file need not be named like its owner, whose own file may hold another key.
+                string own = TrustedPath(key.Name);
+                string target = _keyring.IsTrustedFile(path) ? path : own;
+                KeyFile? before = KeyringFolder.ReadIfValid(target);
                 bool isSame = before?.PublicKey == key.PublicKey;
                 GrantChange change = _grant.ReadChange(parsed);
                 if (change.Role is null && !(isSame && before!.Grant is not null))
@@ -130,8 +133,9 @@ internal sealed class KeyringCommands
                 // After a revocation, only the copy has the prefixes. A file from elsewhere can only narrow the role.
                 Grant? earlier = before?.Grant ?? (key.Grant is { Prefixes.Count: > 0 } ? key.Grant : null);
                 Grant grant = change.ApplyTo(earlier)!;
-                key.Trust(TrustedPath(key.Name), grant);
-                KeyringFolder.UpdateReplacedKey(_keyring.Trusted, key.Name, grant);
+                key.Trust(target, grant);
+                if (Path.GetFileName(target) == Path.GetFileName(own))
+                    KeyringFolder.UpdateReplacedKey(_keyring.Trusted, key.Name, grant);
                 if (GrantChange.DescribeLoss(key.Name, earlier, grant) is { } loss)
                     _context.Terminal.Error.WriteLine($"note: {loss}");
                 _keyring.Reinstate(key.Fingerprint);

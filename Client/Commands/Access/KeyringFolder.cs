@@ -30,6 +30,10 @@ internal sealed class KeyringFolder(Terminal terminal)
     /// <summary>Where the file of a signer belongs.</summary>
     public string SignerPath(string name) => Path.Combine(Trusted, name + SignerFile.End);
 
+    /// <summary>Whether a path names a key or a token in the folder of the trusted ones.</summary>
+    public bool IsTrustedFile(string path) => Path.GetExtension(path) is KeyFile.PublicEnd or TokenFile.End
+        && Path.GetDirectoryName(Path.GetFullPath(path)) == Path.GetFullPath(Trusted) && File.Exists(path);
+
     /// <summary>The files of one kind in a folder, sorted.</summary>
     public static IEnumerable<string> Files(string folder, string end) => Directory.Exists(folder)
         ? Directory.EnumerateFiles(folder, "*" + end).Order(StringComparer.Ordinal)

@@ -57,15 +57,14 @@ internal static class TokenCommand
 
     /// <summary>Gives the token of a file other rights, so that its owner needs no new one.</summary>
     public static Task<int> Change(
-        CommandContext context, ParseResult parsed, KeyringFolder keyring, string file, GrantChange change)
+        CommandContext context, ParseResult parsed, KeyringFolder keyring, string path, GrantChange change)
     {
-        string path = Path.Combine(keyring.Trusted, Path.GetFileName(file));
         // Any other file might be the token itself, or that of a token which has been revoked since.
-        bool isTrusted = Path.GetFullPath(file) == Path.GetFullPath(path) && File.Exists(path);
+        bool isTrusted = keyring.IsTrustedFile(path);
         if (!isTrusted || KeyringFolder.ReadToken(path) is not { } before || !keyring.WithoutRevoked([path]).Any())
         {
             throw ChorusException.Failed(
-                "not_found", $"{file} is not the file of a trusted token in {keyring.Trusted}",
+                "not_found", $"{path} is not the file of a trusted token in {keyring.Trusted}",
                 "Name a file of that folder, or another -keyring. Client access list shows the tokens");
         }
         Grant grant = RequireFit(change.ApplyTo(before.Grant));

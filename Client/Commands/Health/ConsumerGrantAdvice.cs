@@ -31,7 +31,9 @@ internal static class ConsumerGrantAdvice
         if (!Directory.Exists(trusted))
             return [NotChecked($"{keyring} has no folder {Keyring.TrustFolder}", "with the keyring of a server")];
         Principal[] callers = [.. CallersIn(trusted).Where(caller => caller.IsLimited && caller.Has(Rights.Consume))];
-        if (callers.Length == 0 || status.Answered.All(node => node.Status!.Topics.IsEmpty))
+        // The status is that of one group, and other groups may have topics.
+        bool hasNoTopics = status.Answered.All(node => node.Status!.Topics.IsEmpty && !node.Status.IsSharded);
+        if (callers.Length == 0 || hasNoTopics)
             return [];
         try
         {

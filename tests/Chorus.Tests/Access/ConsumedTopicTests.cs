@@ -61,6 +61,16 @@ public sealed class ConsumedTopicTests(GuardedServer server)
         Assert.Equal(isAllowed, Caller.Has(Rights.Read | Rights.Consume, Resource.Topic(topic)));
 
     [Fact]
+    public void The_writer_of_a_topic_is_told_how_to_reach_the_letters_of_a_guest_with_a_dot()
+    {
+        const string Letters = "{own/t}.guest.worker.dead";
+        var cured = new Principal("a", "writer", ["own/", Letters], hasToken: false);
+
+        Assert.Contains("prefixes", Caller.Check(Rights.Write, Resource.Topic(Letters))!.Cure);
+        Assert.True(cured.Has(Rights.Write, Resource.Topic(Letters)));
+    }
+
+    [Fact]
     public void A_prefix_does_not_cover_a_kafka_group_by_the_escape_in_its_name()
     {
         var caller = new Principal("a", "consumer", ["app_"], hasToken: true, ["orders"]);

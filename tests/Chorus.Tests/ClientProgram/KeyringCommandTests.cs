@@ -132,6 +132,19 @@ public sealed class KeyringCommandTests : IDisposable
     }
 
     [Fact]
+    public void Giving_a_trusted_file_a_role_changes_that_file_and_not_the_one_of_its_owner()
+    {
+        Assert.Equal(0, _program.Run("access", "new", "alice", "-role", "writer"));
+        string own = Path.Combine(Keys, "trusted", "alice.key"), old = Path.Combine(Keys, "trusted", "alice.old.key");
+        KeyFile.Make("alice").WritePublic(old);
+        string before = File.ReadAllText(own);
+
+        Assert.Equal(0, _program.Run("access", "trust", "keys/trusted/alice.old.key", "-role", "reader"));
+
+        Assert.Equal((KeyRole.Reader, before), (KeyFile.Read(old).Role, File.ReadAllText(own)));
+    }
+
+    [Fact]
     public void A_rotation_gives_a_key_without_a_role_none()
     {
         Assert.Equal(0, _program.Run("access", "new", "alice", "-role", "reader"));
