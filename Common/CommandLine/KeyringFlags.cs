@@ -28,6 +28,9 @@ internal sealed class KeyringFlags
     /// <summary>Has the process use what they say.</summary>
     public void Apply(ParseResult parsed)
     {
+        // An unset variable of the shell must not choose the operator's key.
+        if (parsed.GetResult(_name) is { Implicit: false } && parsed.GetValue(_name) is null or "")
+            throw ChorusException.Usage("-as is empty", "Name a CURVE key, or leave the flag out");
         if (parsed.GetValue(_folder) is { } folder)
             Keyring.Choose(folder, parsed.GetValue(_name));
         else if (parsed.GetResult(_name) is { Implicit: false })

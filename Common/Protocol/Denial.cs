@@ -49,7 +49,7 @@ internal sealed record Denial(string Message, string Cure)
         return new Denial(
             $"{caller.Description} {allowed}",
             caller.HasToken
-                ? $"Use a token with the role {role}: Client access token NAME -role {role}"
+                ? $"Give it the role {role} on all servers: Client access trust KEYRING/trusted/NAME.token -role {role}"
                 : $"Trust it as a {role} on all servers: Client access trust FILE -role {role}");
     }
 
@@ -73,7 +73,7 @@ internal sealed record Denial(string Message, string Cure)
             $"{caller.Description} may not act as {consumer}{addition}: its own consumers begin with "
                 + $"{Quote(caller.Prefixes)}{named}",
             $"Use such a name. If that consumer does belong to {caller.Name}, add it to the grant with -consumer "
-                + "(Client access trust, or Client cluster admit)");
+                + "(Client access trust, or Client cluster admit), and repeat that flag for those that it has");
     }
 
     private static string LimitOf(Principal caller) =>

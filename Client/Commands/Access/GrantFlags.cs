@@ -27,8 +27,8 @@ internal sealed class GrantFlags
     /// <param name="help">The help of <c>-role</c>.</param>
     public GrantFlags(string help)
     {
-        _role = Flag.Value<KeyRole?>("role", "ROLE", help, ParseRole, null, null);
-        // CHORUS_PREFIX is meant for the commands that read keys.
+        // No flag of a grant has a variable, because a right must be named where it is given.
+        _role = Flag.Value<KeyRole?>("role", "ROLE", help, ParseRole, null, null).WithoutVariable();
         _prefixes.DefaultValueFactory = _ => [];
     }
 

@@ -133,11 +133,16 @@ internal sealed class KeyringCommands
                 // After a revocation, only the copy has the prefixes. A file from elsewhere can only narrow the role.
                 Grant? earlier = before?.Grant ?? (key.Grant is { Prefixes.Count: > 0 } ? key.Grant : null);
                 Grant grant = change.ApplyTo(earlier)!;
+                if (before is not null && !isSame)
+                    RequireNamedFile(path, key);
+                if (before?.Grant is null && key.Grant is null && !change.AllKeys)
+                    RequireLimitIfRevoked(key, grant);
                 key.Trust(target, grant);
                 if (Path.GetFileName(target) == Path.GetFileName(own))
                     KeyringFolder.UpdateReplacedKey(_keyring.Trusted, key.Name, grant);
                 if (GrantChange.DescribeLoss(key.Name, earlier, grant) is { } loss)
                     _context.Terminal.Error.WriteLine($"note: {loss}");
+                _keyring.NoteOtherCredential(key.Name + TokenFile.End, grant);
                 _keyring.Reinstate(key.Fingerprint);
                 if (before is not null && !isSame)
                 {
@@ -146,6 +151,21 @@ internal sealed class KeyringCommands
                 }
                 return Tell(parsed, $"trusted as {grant}", key);
             });
+    }
+
+    // The owner's name comes from inside the file, and many keys are called "client".
+    private static void RequireNamedFile(string path, KeyFile key) => FlagChecks.Require(
+        Path.GetFileNameWithoutExtension(path) == key.Name,
+        $"{Path.GetFileName(path)} calls its owner {key.Name}, and would replace the trusted key of that name",
+        $"Change the line with its name. If it is to replace that key, call the file {key.Name}{KeyFile.PublicEnd}");
+
+    private void RequireLimitIfRevoked(KeyFile key, Grant grant)
+    {
+        bool couldBeLimited = grant.Prefixes.Count == 0 && (grant with { Prefixes = ["any"] }).IsValid;
+        FlagChecks.Require(
+            !couldBeLimited || !Revocations.In(_keyring.Trusted).Contains(key.Fingerprint),
+            $"the key of {key.Name} was revoked, and this file does not say which prefixes it had",
+            "Add -prefix with the keys that it may use, or -all-keys");
     }
 
     // The file comes from the key's owner, who must not choose its rights.

@@ -86,6 +86,17 @@ internal sealed class KeyringFolder(Terminal terminal)
         ReadIfValid(path)?.Trust(path, grant);
     }
 
+    /// <summary>After a change of a key or a token, says if its owner's other one has different rights.</summary>
+    public void NoteOtherCredential(string file, Grant changed)
+    {
+        string path = Path.Combine(Trusted, file);
+        if (!File.Exists(path))
+            return;
+        Grant? other = Path.GetExtension(path) == TokenFile.End ? ReadToken(path)?.Grant : ReadIfValid(path)?.Grant;
+        if (other is not null && $"{other}" != $"{changed}")
+            terminal.Error.WriteLine($"note: {path} is still trusted as {other}. To change that too, trust that file");
+    }
+
     /// <summary>Ends the revocation of a key that is trusted again.</summary>
     public void Reinstate(string fingerprint)
     {

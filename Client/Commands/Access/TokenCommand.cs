@@ -50,7 +50,10 @@ internal static class TokenCommand
                     return json;
                 });
                 if (!answer.IsJson)
-                    context.Terminal.Error.WriteLine($"The token is shown only once. Every server needs {path}.");
+                {
+                    context.Terminal.Error.WriteLine(
+                        $"The token is shown only once, and is trusted as {grant}. Every server needs {path}.");
+                }
                 return Task.FromResult(ExitCodes.Ok);
             });
     }
@@ -71,6 +74,7 @@ internal static class TokenCommand
         (before with { Grant = grant }).Write(path);
         if (GrantChange.DescribeLoss(before.Name, before.Grant, grant) is { } loss)
             context.Terminal.Error.WriteLine($"note: {loss}");
+        keyring.NoteOtherCredential(before.Name + KeyFile.PublicEnd, grant);
         context.AnswerFor(parsed).Tell($"{before.Name}: trusted as {grant}", () => Describe(before.Name, grant));
         return Task.FromResult(ExitCodes.Ok);
     }

@@ -74,7 +74,8 @@ internal static class ConsumerGrantAdvice
         return FindingCatalogue.ConsumerNotGranted.Of(
             $"after the upgrade, {callers} may no longer act as the consumer {consumer} of topic {topic}",
             $"If one of them runs it, add -consumer {ShellWord.Of(consumer)} to its grant, with Client cluster admit "
-                + "NAME or Client access trust FILE. If a writer of the topic runs it, nothing is to be done");
+                + "NAME or Client access trust FILE, and repeat the flag for those that the grant has. If a writer of "
+                + "the topic runs it, nothing is to be done");
     }
 
     private static Finding NotChecked(string cause, string how) =>

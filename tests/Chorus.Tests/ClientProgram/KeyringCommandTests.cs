@@ -127,6 +127,7 @@ public sealed class KeyringCommandTests : IDisposable
         Assert.Equal(2, _program.Run("access", "trust", "keys/shop.key", "-role", "reader"));
 
         Assert.Equal(0, _program.Run("access", "revoke", "shop"));
+        Assert.Equal(2, _program.Run("access", "trust", "keys/shop.key", "-role", "reader"));
         Assert.Equal(0, _program.Run("access", "trust", "copy.key", "-role", "reader"));
         Assert.Contains("trusted as reader prefix=a", _program.Out, StringComparison.Ordinal);
     }
@@ -142,6 +143,39 @@ public sealed class KeyringCommandTests : IDisposable
         Assert.Equal(0, _program.Run("access", "trust", "keys/trusted/alice.old.key", "-role", "reader"));
 
         Assert.Equal((KeyRole.Reader, before), (KeyFile.Read(old).Role, File.ReadAllText(own)));
+    }
+
+    [Fact]
+    public void A_file_of_another_name_does_not_replace_a_trusted_key()
+    {
+        Assert.Equal(0, _program.Run("access", "new", "client", "-role", "client"));
+        KeyFile.Make("client").WritePublic(Path.Combine(_program.Folder, "bob.key"));
+
+        Assert.Equal(2, _program.Run("access", "trust", "bob.key", "-role", "reader"));
+
+        Assert.Equal(KeyRole.Client, KeyFile.Read(Path.Combine(Keys, "trusted", "client.key")).Role);
+    }
+
+    [Fact]
+    public void A_change_of_a_key_names_the_token_that_keeps_its_rights()
+    {
+        Assert.Equal(0, _program.Run("access", "new", "shop", "-role", "writer"));
+        Assert.Equal(0, _program.Run("access", "token", "shop", "-role", "writer"));
+
+        Assert.Equal(0, _program.Run("access", "trust", "keys/shop.key", "-role", "reader"));
+
+        Assert.Contains("shop.token is still trusted as writer", _program.Error, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_variable_gives_no_role_and_an_empty_name_chooses_no_key()
+    {
+        using var client = new ProgramProcess("Client");
+        client.Launch(["access", "new", "alice", "-keyring", Keys], ("CHORUS_ROLE", "client"));
+
+        Assert.Equal(0, client.AwaitExit());
+        Assert.False(File.Exists(Path.Combine(Keys, "trusted", "alice.key")));
+        Assert.Equal(2, _program.Run("access", "list", "-keyring", Keys, "-as", ""));
     }
 
     [Fact]
