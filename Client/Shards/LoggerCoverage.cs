@@ -13,8 +13,9 @@ internal static class LoggerCoverage
     /// <param name="store">The connection to the store.</param>
     /// <param name="name">That of the joining group.</param>
     /// <param name="addresses">Its client addresses.</param>
+    /// <param name="warn">Takes a warning.</param>
     /// <exception cref="ShardException">A Logger cannot record the group, which has none of its own.</exception>
-    public static async Task CheckAsync(ClusterAccess store, string name, string[] addresses)
+    public static async Task CheckAsync(ClusterAccess store, string name, string[] addresses, Action<string> warn)
     {
         ClusterStatus own = await store.AskClusterAsync().ConfigureAwait(false);
         LoggerStatus[] loggers = [.. own.Loggers.Where(logger => ShardsOf(logger) != RecordedShards.OwnOnly)];
@@ -39,6 +40,27 @@ internal static class LoggerCoverage
             throw new ShardException(
                 $"no member of that cluster accepts joins, so Logger {loggers[0].Id} would miss its writes",
                 "Start at least one of its members with -hjoin");
+        }
+        CheckUnknown(loggers, name, warn);
+    }
+
+    /// <summary>Judges the Loggers that do not say which shards they record.</summary>
+    /// <remarks>
+    /// One of an earlier release would never report that it misses a shard. A silent one does when it is back, so it
+    /// need not keep the store from growing.
+    /// </remarks>
+    internal static void CheckUnknown(IEnumerable<LoggerStatus> loggers, string name, Action<string> warn)
+    {
+        foreach (LoggerStatus logger in loggers.Where(logger => ShardsOf(logger) == RecordedShards.Unknown))
+        {
+            if (logger.Following is { Details.IsEmpty: false })
+            {
+                throw new ShardException(
+                    $"Logger {logger.Id} runs an earlier release, which may miss the writes of group {name}",
+                    "Upgrade that Logger first");
+            }
+            warn($"Logger {logger.Id ?? logger.Address} does not say whether it will record group {name}. "
+                + "Once it runs, see Client status -check");
         }
     }
 

@@ -77,12 +77,9 @@ internal static class ShardCommands
             {
                 string[] list = [.. parsed.GetRequiredValue(addresses).Split(',').Select(AddressOf)];
                 string group = parsed.GetRequiredValue(name);
-                await LoggerCoverage.CheckAsync(cluster, group, list).ConfigureAwait(false);
-                var admin = new ShardAdmin(calls)
-                {
-                    SharesKeyring = Keyring.IsChosen,
-                    Warn = text => context.Terminal.Error.WriteLine(KeyText.Printable($"warning: {text}")),
-                };
+                void Warn(string text) => context.Terminal.Error.WriteLine(KeyText.Printable($"warning: {text}"));
+                await LoggerCoverage.CheckAsync(cluster, group, list, Warn).ConfigureAwait(false);
+                var admin = new ShardAdmin(calls) { SharesKeyring = Keyring.IsChosen, Warn = Warn };
                 ShardLayout layout = await admin.JoinAsync(group, list).ConfigureAwait(false);
                 return Tell(answer, layout, $"{group} has joined");
             });

@@ -279,6 +279,35 @@ public sealed class LoggerRestoreTests : IDisposable
     }
 
     [Fact]
+    public async Task An_heir_knows_what_was_purged_also_in_deleted_topics()
+    {
+        using var cluster = new RunningReplica("a", Folder("a"));
+        await using var store = Connect(cluster);
+        await using var client = new ChorusClient(Waiting.PatientOptions(cluster.ClientAddress));
+        Assert.True((await client.WriteAsync(CommandVersions.Enable(CommandVersions.Purges))).IsOk);
+        using (var logger = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), cluster.Join)))
+        {
+            foreach (string name in (string[])["deleted", "live"])
+            {
+                await store.Topic(name).PublishAsync("purged");
+                await store.Topic(name).PublishAsync("kept");
+                AwaitCopy(logger, "a", name, 2);
+                TopicStep purge = new() { Kind = TopicStep.Types.Kind.Trim, Topic = name, Offset = 1, Purges = true };
+                Assert.True((await client.WriteAsync(TopicCommand.Write(purge))).IsOk);
+            }
+            await store.Topic("deleted").DeleteAsync();
+            logger.WaitFor("log0", LastIndexOf("a"));
+        }
+
+        Restore("log0", "-data", "new/n0", "-id", "n0", "-inherit");
+
+        var inherited = FolderArchive.Open(new PosixStorage(Folder("new/log0")), default);
+        Assert.Equal(
+            ["deleted 1", "live 1"],
+            inherited.ReadablePartitions.Select(one => $"{inherited.NameOf(one.Files)} {one.Purged}"));
+    }
+
+    [Fact]
     public async Task Messages_that_a_running_logger_gets_during_a_restore_are_no_shortfall()
     {
         using var cluster = new RunningReplica("a", Folder("a"));

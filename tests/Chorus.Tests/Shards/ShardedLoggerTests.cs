@@ -1,11 +1,14 @@
 using System.Collections.Concurrent;
 using System.Text;
+using Chorus.Client.Shards;
 using Chorus.Common.Client;
 using Chorus.Common.Health;
 using Chorus.Common.Hosting;
+using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Shards;
 using Chorus.Tests.Log;
+using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Tests.Shards;
@@ -119,10 +122,24 @@ public sealed class ShardedLoggerTests
         Assert.Contains("-hjoin", store.Program.Error);
 
         store.Join("b");
+        Assert.Contains("log0 does not say whether it will record group b", store.Program.Error);
         using var logger = new RunningLogger(both);
 
         Waiting.Poll(() => logger.FindingOf(FindingCatalogue.LoggerMissesShards) is not null, "it says so");
         Assert.NotEqual(ExitCodes.Ok, store.TryRun("status", "-check"));
+    }
+
+    [Fact]
+    public void A_logger_of_an_earlier_release_keeps_a_group_out()
+    {
+        // Those of 0.12.0 have no field for shards.
+        var following = new Following { Details = new ServerDetails { KeysDigest = 1 }.ToByteString() };
+        LoggerStatus[] loggers = [new("log0", ":13003", new LogDescription { Following = following })];
+
+        ShardException refusal =
+            Assert.Throws<ShardException>(() => LoggerCoverage.CheckUnknown(loggers, "b", Assert.Fail));
+
+        Assert.Contains("log0 runs an earlier release", refusal.Message);
     }
 
     private sealed class Warnings : ILoggerFactory, ILogger

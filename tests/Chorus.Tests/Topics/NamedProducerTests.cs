@@ -31,6 +31,18 @@ public sealed class NamedProducerTests(TopicCommandTests.Server server) : IClass
     }
 
     [Fact]
+    public void A_shorter_input_succeeds_only_if_it_ends_with_a_stored_batch()
+    {
+        Assert.Equal(0, Publish(Lines("a", 3)));
+        Assert.Equal(0, Publish(Lines("a", 4)));
+
+        Assert.Equal(0, Publish(Lines("a", 3)));
+        Assert.Equal(ExitCodes.Failed, Publish(Lines("b", 3)));
+
+        Assert.Equal(Lines("a", 4), Stored());
+    }
+
+    [Fact]
     public void A_change_of_the_first_among_many_lines_is_noticed()
     {
         Assert.Equal(0, Publish(Lines("a", 200_000)));

@@ -104,8 +104,10 @@ internal sealed class InheritedArchive : IMessageSink
         foreach (Partition kept in _state.StoredTopics.SelectMany(topic => topic.Partitions))
         {
             ulong files = kept.Topic.Files;
-            if (!_old.Erased.Contains(files))
-                _partitions[(files, kept.Number)] = new(files, kept.Number) { OwedFrom = FirstAtReplicas(kept) };
+            if (_old.Erased.Contains(files))
+                continue;
+            _partitions[(files, kept.Number)] =
+                new(files, kept.Number) { OwedFrom = FirstAtReplicas(kept), Purged = kept.Purged };
         }
         foreach (ArchivedPartition old in _old.Partitions)
         {
@@ -140,6 +142,8 @@ internal sealed class InheritedArchive : IMessageSink
                 _partitions.TryAdd(
                     (topic.Files, number),
                     new(topic.Files, number) { IsDeleted = true, OwedFrom = owedFrom, KeptFrom = owedFrom });
+                ArchivedPartition partition = _partitions[(topic.Files, number)];
+                partition.Purged = Math.Max(partition.Purged, topic.Partitions[number].Purged);
             }
         }
     }
@@ -155,6 +159,8 @@ internal sealed class InheritedArchive : IMessageSink
             OwedFrom = kept is null ? old.OwedFrom : Math.Min(old.OwedFrom ?? end, firstAtReplicas),
             KeptFrom = old.KeptFrom > end ? end : old.KeptFrom,
             AcceptedLoss = old.AcceptedLoss,
+            // No replica of the new cluster knows of a purge in a topic that was deleted.
+            Purged = kept?.Purged ?? old.Purged,
             IsDeleted = _offsets.IsDeleted(old.Files),
         };
     }
