@@ -3,7 +3,6 @@ using Chorus.Client.CommandLine;
 using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
-using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Topics;
 

@@ -1,5 +1,4 @@
 using System.CommandLine;
-using Chorus.Common.Backup;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 

@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Text;
-using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
