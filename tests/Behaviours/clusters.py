@@ -152,7 +152,7 @@ class Cluster:
     def access(self, grant: Grant = ADMINISTRATOR, *, at: list[Server] | None = None) -> Access:
         """How a caller with this grant reaches some servers, by default all replicas."""
         addresses = {kind: tuple(server.address(kind) for server in at or self.replicas) for kind in FIRST_PORTS}
-        credentials = self._credentials(grant)
+        credentials: dict[str, Any] = self._credentials(grant)
         return Access(addresses["port"], addresses["http"], addresses["kafka"], addresses["memcached"], **credentials)
 
     def run(self, *words: str) -> str:

@@ -26,6 +26,7 @@ LIMITED_WRITER = Grant("writer", prefixes=(OWN_PREFIX,))
 
 Check = Callable[["Cell"], None]
 C = TypeVar("C", bound=Check)
+K = TypeVar("K", bound=Cluster)
 
 
 @dataclass(frozen=True)
@@ -106,6 +107,11 @@ class Cell:
             return Client(self._adapter, self.cluster.access(grant, at=[self.cluster.logger]), ["logger"])
         # The first replica is the leader, at which `other` writes.
         return Client(self._adapter, self.cluster.access(grant, at=self.cluster.replicas[::-1]))
+
+    def cluster_as(self, kind: type[K]) -> K:
+        """The cluster, for a row that runs only in a setting of that kind."""
+        assert isinstance(self.cluster, kind)
+        return self.cluster
 
     def name(self, word: str) -> str:
         """A name within the caller's prefix that no other cell uses, for a key, a topic or a consumer."""

@@ -2,6 +2,7 @@
 
 from datetime import datetime, timedelta, timezone
 
+from aged_clusters import ReturnedReplica
 from clusters import eventually
 from operations import time_of
 from table import CONFIRMING, RETURNED, UNCONFIRMED, Cell, expect, refused, row
@@ -41,8 +42,8 @@ def operator_accepts_the_clocks(cell: Cell) -> None:
     with refused("invalid") as refusal:
         cell.client.accept_clocks(confirmed=False)
     assert "deletes 1 key" in refusal.message, refusal.message
-    assert not cell.cluster.passes_check()
+    assert not cell.cluster_as(ReturnedReplica).passes_check()
     cell.client.accept_clocks(confirmed=True)
     cell.other.publish("messages", "new")
     expect((cell.other.get("expiring"), cell.other.values("messages")), (None, ["old", "new"]))
-    eventually("the check passes", cell.cluster.passes_check)
+    eventually("the check passes", cell.cluster_as(ReturnedReplica).passes_check)

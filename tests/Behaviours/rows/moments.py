@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from threading import Event
 
+from aged_clusters import IdleReplica, LaggingReplica
 from operations import Client, text_of, time_of
 from table import ADMIN, IDLE, LAGGING, LOGGER, PREFIX, SHARDED, UNCONFIRMED, Cell, expect, now, refused, row
 
@@ -173,7 +174,7 @@ def refuses_a_skipped_time(cell: Cell, use: Use) -> None:
     cell.client.needs("checked_moments")
     scene = set_scene(cell)
     with refused("time_uncertain") as refusal:
-        use(cell.client, scene, cell.cluster.skipped_time)
+        use(cell.client, scene, cell.cluster_as(LaggingReplica).skipped_time)
     for named in re.findall(A_TIME, refusal.message)[-2:]:
         expect(use(cell.client, set_scene(cell, re.sub(r"\D", "", named)), named), 0)
 
@@ -191,19 +192,21 @@ def lost_past_names_a_moment_that_works(cell: Cell) -> None:
 @row(only=(IDLE,))
 def settled_past_of_keys_costs_no_write(cell: Cell) -> None:
     """Neither the present nor a time before the last write adds a record to the log."""
-    end = cell.cluster.last_index()
-    expect(cell.client.get("old", at=cell.cluster.settled_time), "value")
-    expect([change.value for change in cell.client.history("new", from_=cell.cluster.settled_time)], ["value"])
-    expect(cell.cluster.last_index(), end)
+    idle = cell.cluster_as(IdleReplica)
+    end = idle.last_index()
+    expect(cell.client.get("old", at=idle.settled_time), "value")
+    expect([change.value for change in cell.client.history("new", from_=idle.settled_time)], ["value"])
+    expect(idle.last_index(), end)
 
 
 @row(only=(IDLE,))
 def settled_past_of_topics_costs_no_write(cell: Cell) -> None:
     """The same for messages."""
-    end = cell.cluster.last_index()
-    expect(cell.client.values("messages", to=cell.cluster.settled_time), ["old"])
-    expect(cell.client.values("messages", from_=cell.cluster.settled_time), ["new"])
-    expect(cell.cluster.last_index(), end)
+    idle = cell.cluster_as(IdleReplica)
+    end = idle.last_index()
+    expect(cell.client.values("messages", to=idle.settled_time), ["old"])
+    expect(cell.client.values("messages", from_=idle.settled_time), ["new"])
+    expect(idle.last_index(), end)
 
 
 def check_consecutive_ranges(write: Callable[[str], None], read: Callable[[str, str], list[str | None]]) -> None:
