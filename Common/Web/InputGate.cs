@@ -5,8 +5,8 @@ using Microsoft.Net.Http.Headers;
 namespace Chorus.Web;
 
 /// <summary>
-/// Refuses a request with a parameter, a condition or a body that its route would ignore. Otherwise <c>?tll=60</c> would
-/// write a key that never expires.
+/// Refuses a request with a parameter, a condition or a body that its route would ignore. Otherwise
+/// <c>?tll=60</c> would write a key that never expires.
 /// </summary>
 internal static class InputGate
 {
