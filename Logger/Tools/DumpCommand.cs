@@ -63,9 +63,9 @@ internal sealed class DumpCommand(ToolContext context)
         LogExtent extent = folder.Extent;
         LogIndex from = start is null ? extent.First : FindFirst(folder, start);
         CheckRange(folder, from, to);
-        // Records behind a damage may exist, and the walk reports that.
-        if (end?.Index > extent.Limit.Index.Next.Value && folder.Damages.Count == 0)
-            throw PastException.IndexAhead(end.Index.Value, extent.Limit.Index.Value);
+        // A folder may be behind its cluster, so only an index that was meant as a time is refused.
+        if (end?.Index is { } index && index > extent.Limit.Index.Value && Moment.UnixTimeHint(index) is not null)
+            throw PastException.IndexAhead(index, extent.Limit.Index.Value);
         if (end?.Time is not null && FindFirst(folder, end) is var after && after <= extent.Limit.Index)
             to = new LogIndex(Math.Max(after.Value, from.Value) - 1);
         LogIndex last = LogIndex.Min(to, extent.Limit.Index);

@@ -59,7 +59,7 @@ public sealed class ImportTests : IDisposable
     [InlineData("""{"key":"","value":"1"}""", "'key' is empty")]
     [InlineData("""{"key":"a","value_hex":"xyz"}""", "'value_hex' is not hexadecimal")]
     [InlineData("""{"key":"a","value":"1","flags":-1}""", "'flags' must be an integer")]
-    [InlineData("""{"key":"a","value":"1","expires":"01/02/2030"}""", "'expires' must be a time")]
+    [InlineData("""{"key":"a","value":"1","expires":"01/02/2030"}""", "'expires': '01/02/2030' is not a time")]
     [InlineData("""{"key":"a","value":"1","ttl":"soon"}""", "'ttl' must be a number")]
     [InlineData("""[{"Key":"a","Value":"not encoded","ModifyIndex":7}]""", "'Value' is not base64")]
     [InlineData("""{"key":"a","value":"1""", "invalid JSON")]

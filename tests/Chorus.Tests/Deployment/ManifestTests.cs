@@ -95,7 +95,10 @@ public sealed partial class ManifestTests
             foreach (Match variable in Variable().Matches(Repository.Read(file)))
             {
                 string flag = $"`-{variable.Groups[1].Value.ToLowerInvariant()}";
-                Assert.True(flags.Contains(flag, StringComparison.Ordinal), $"{file}: there is no flag {flag}`");
+                // A flag with two meanings has a variable of its own, which its help names.
+                Assert.True(
+                    flags.Contains(flag, StringComparison.Ordinal) || flags.Contains($"variable is {variable.Value}"),
+                    $"{file}: there is no flag {flag}`");
             }
         }
     }

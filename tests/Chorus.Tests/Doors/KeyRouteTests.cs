@@ -125,7 +125,8 @@ public sealed class KeyRouteTests(DoorServers servers)
         string tag = (await SendAsync(HttpMethod.Put, "key/both", "1")).Headers.ETag!.ToString();
         async Task<int> AskAsync(HttpMethod method, string path, string match, string? none = null)
         {
-            using var request = new HttpRequestMessage(method, path) { Content = new StringContent("""{"a":"2"}""") };
+            using var request = new HttpRequestMessage(method, path);
+            request.Content = method == HttpMethod.Delete ? null : new StringContent("""{"a":"2"}""");
             request.Headers.Add("If-Match", match);
             if (none is not null)
                 request.Headers.Add("If-None-Match", none);

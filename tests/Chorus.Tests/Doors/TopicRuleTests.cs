@@ -94,7 +94,8 @@ public sealed class TopicRuleTests(DoorServers servers)
     [InlineData("from=2001-01-31T12:00:00.123456789Z", 1)]
     [InlineData("from=2001-01-31%2012:00:00+01:00&wait=500ms", 1)]
     [InlineData("from=1h30m", 1)]
-    [InlineData("from=@32000000000", 0)]
+    [InlineData("from=@1000000000", 1)]
+    [InlineData("from=now", 0)]
     public async Task A_time_is_a_position_and_a_refused_stream_is_a_page(string query, int count)
     {
         (await SendAsync("POST topic/times/messages?offset=0")).Dispose();

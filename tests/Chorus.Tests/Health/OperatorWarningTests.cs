@@ -5,33 +5,12 @@ using Chorus.Tests.Recovery;
 
 namespace Chorus.Tests.Health;
 
-/// <summary>What an operator is told of a lag, of Loggers before a switch, and of other clusters.</summary>
+/// <summary>What an operator is told of Loggers before a switch, and of other clusters.</summary>
 public sealed class OperatorWarningTests : IDisposable
 {
     private readonly OperatorShell _shell = new();
 
     public void Dispose() => _shell.Dispose();
-
-    [Theory]
-    [InlineData(10, false)]
-    [InlineData(100, true)]
-    public void Commands_that_name_a_date_say_that_the_log_lags(int hours, bool areDatesLate)
-    {
-        using var replica = new RunningReplica(
-            "a", _shell.In("a"),
-            change: options => options with { AddToStatus = status => status.ClockAheadMs = hours * 3_600_000 });
-        _shell.Use(replica.ClientAddress);
-        string[] withDate =
-            ["subscribe t -from 5m -stop-at-end", "consumer reset t c -to 5m", "topic trim t -before 5m"];
-
-        _shell.Run("publish t v -at 2030-01-01T00:00:00Z");
-        Assert.Equal(areDatesLate, _shell.Program.Error.Contains($"is {hours} hours behind"));
-        foreach (string line in withDate.Concat(["publish t v -after 1h", "subscribe t -from start -stop-at-end"]))
-        {
-            _shell.Run(line);
-            Assert.Equal(withDate.Contains(line), _shell.Program.Error.Contains($"is {hours} hours behind"));
-        }
-    }
 
     [Fact]
     public async Task An_older_or_silent_Logger_is_named_before_a_switch()

@@ -161,6 +161,7 @@ public sealed class DumpTests : IDisposable
     [Theory]
     [InlineData(2, "-from: '0' is not a time. Write an index of 1 or more", "-from", "0")]
     [InlineData(2, "-to: 'x' is not a time. Write an index", "-to", "x")]
+    [InlineData(2, "write @1896091200", "-to", "1896091200")]
     [InlineData(2, "the range begins at 5, after its end. Swap them", "-from", "5", "-to", "4")]
     [InlineData(2, "-kind: unknown kind 'set'", "-kind", "set")]
     [InlineData(2, "-o: unknown format 'xml'", "-o", "xml")]

@@ -71,7 +71,7 @@ public sealed class LoggerReadTableTests : IDisposable
             "b", Same, Starting, Behind, CutOff, Diverged, "503 shard"),
         new("a stream of new messages", ports => ports.Stream(""),
             "at 3", Same, Starting, Same, CutOff, Diverged, "503 shard"),
-        new("a stream from a late time", ports => ports.Stream("from=@4000000000"),
+        new("a stream from a late time", ports => ports.Stream("from=1ms"),
             "at 3", Same, Starting, Behind, CutOff, Diverged, "503 shard"),
         new("a stream beyond the end", ports => ports.Stream("from=1800000000"),
             "400 Unix time", Same, Starting, Same, CutOff, Diverged, "503 shard"),

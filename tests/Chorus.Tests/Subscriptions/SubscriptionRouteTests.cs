@@ -252,7 +252,7 @@ public sealed class SubscriptionRouteTests(SubscriptionRouteTests.Server server)
     }
 
     [Theory]
-    [InlineData("GET topic/t/messages?from=0&FROM=1")]
+    [InlineData("GET topic/t/messages?from=0&from=1")]
     [InlineData("GET topic/t/messages?contains=a&contains=b")]
     [InlineData("POST topic/t/messages?key=a&key=b")]
     [InlineData("GET watch?prefix=a&prefix=b")]

@@ -74,7 +74,7 @@ public sealed class TopicCopyTests : IDisposable
             last.SetLength(last.Length - 7);
         Assert.Equal(ExitCodes.Corruption, ToolRun.Of("verify", Folder("log0")).Code);
         await PublishAsync(client, 100);
-        Assert.Equal(0, await CountAsync(client, TopicPosition.At(DateTimeOffset.UtcNow.AddDays(1))));
+        Assert.Equal(0, await CountAsync(client, TopicPosition.At(DateTimeOffset.UtcNow.AddMilliseconds(100))));
 
         using var logger = new RunningLogger(log0);
         WaitForArchive(logger);
