@@ -35,7 +35,7 @@ class SingleReplica(Cluster):
         self._replica.variables = {
             "LD_PRELOAD": str(FAKETIME),
             "FAKETIME_TIMESTAMP_FILE": str(self.folder / "clock"),
-            "FAKETIME_NO_CACHE": "1",
+            "FAKETIME_CACHE_DURATION": "1",
             "FAKETIME_DONT_FAKE_MONOTONIC": "1",
             # With this workaround of libfaketime, every timed wait ends at once.
             "FAKETIME_FORCE_MONOTONIC_FIX": "0",

@@ -97,7 +97,7 @@ Rule = Callable[[Cell, Use], None]
 
 
 def rule(uses: tuple[Use, ...], *settings: str) -> Callable[[Rule], Rule]:
-    """Adds a row for each use."""
+    """Adds a row for each use. As in the other rows, only reads run at a Logger and in a sharded store."""
 
     def add(check: Rule) -> Rule:
         for use in uses:
@@ -106,7 +106,8 @@ def rule(uses: tuple[Use, ...], *settings: str) -> Callable[[Rule], Rule]:
                 check(cell, use)
 
             check_use.__name__ = f"{use.__name__}_{check.__name__}"
-            row(only=tuple(one for one in settings if one != LOGGER or use not in CHANGING))(check_use)
+            left_out = (LOGGER, SHARDED) if use in CHANGING else ()
+            row(only=tuple(one for one in settings if one not in left_out))(check_use)
         return check
 
     return add
