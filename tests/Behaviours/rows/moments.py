@@ -34,7 +34,8 @@ def set_scene(cell: Cell, word: str = "twice", *, margin_seconds: float = 0) -> 
     time.sleep(margin_seconds)
     cell.other.set(name, "2")
     cell.other.publish(name, "2")
-    cell.await_logger(name)
+    if cell.setting == LOGGER:
+        cell.await_logger(name)
     return Scene(name, between, cell.other)
 
 
@@ -128,7 +129,7 @@ def goes_by_the_clocks(cell: Cell, use: Use) -> None:
     expect(use(cell.client.in_zone("America/Los_Angeles"), scene, text_of(in_tokyo)), 1)
 
 
-@rule((*ALL, watch_from), ADMIN, LOGGER)
+@rule((*ALL, watch_from), PREFIX)
 def needs_a_zone(cell: Cell, use: Use) -> None:
     """A time without a zone is refused, and the error spells it with one."""
     scene = set_scene(cell)
@@ -139,7 +140,7 @@ def needs_a_zone(cell: Cell, use: Use) -> None:
     expect(first_offset(scene), 0)
 
 
-@rule(ALL, ADMIN, LOGGER, SHARDED)
+@rule(ALL, PREFIX, LOGGER)
 def takes_now_and_ages(cell: Cell, use: Use) -> None:
     """An age counts back from the present, and `now` comes after every acknowledged write."""
     cell.client.needs("text_moments")
@@ -149,8 +150,8 @@ def takes_now_and_ages(cell: Cell, use: Use) -> None:
     assert use(cell.client, set_scene(cell, "recent", margin_seconds=0.2), "100ms") >= 1
 
 
-@rule((watch_from,), ADMIN, PREFIX)
-@rule(ALL, ADMIN, PREFIX, LOGGER, SHARDED)
+@rule((watch_from,), PREFIX)
+@rule(ALL, PREFIX, LOGGER, SHARDED)
 def refuses_the_future(cell: Cell, use: Use) -> None:
     """A time that has not come is refused, and nothing is removed."""
     cell.client.needs("checked_moments")
