@@ -213,7 +213,8 @@ internal sealed class RestoreCommands(CommandContext context)
         logger?.Warn(state);
         if (state.Warning is { } warning)
             context.Terminal.Error.WriteLine($"warning: {warning}");
-        if (!state.UsesKeys && MayLackKeyringMark(state, isBackup: !isForced && logger is null))
+        if (clusterId is not null && !state.UsesKeys
+            && MayLackKeyringMark(state, isBackup: !isForced && logger is null))
         {
             context.Terminal.Error.WriteLine(
                 "note: the source may be from before 0.12.0, and does not say whether its cluster was encrypted. If it "
