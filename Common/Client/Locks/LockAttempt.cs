@@ -12,7 +12,7 @@ namespace Chorus.Common.Client;
 /// </remarks>
 internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
 {
-    private const int TicketIdLength = 31;
+    private const int TicketIdLength = 32;
     private const int NumberDigits = 16;
     private const int SlowRenewalsMax = 10;
 
@@ -75,20 +75,23 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
     }
 
     // The tag puts the tickets into the lock's slot, where one listing reads them.
-    private static string QueueOf(string name) => $"{name}/waiting{{{name}}}/~";
+    private static string QueueOf(string name) => $"{name}/waiting{{{name}}}/";
+
+    // Tickets from before 0.12.0 have random names, and may be in stored data. Waiting for later ones could deadlock.
+    private static string NumberedOf(string name) => QueueOf(name) + "~";
 
     private bool IsOwn(KeyEntry key) => key.Flags == _mark && key.Value.Span.SequenceEqual(owner.Holder);
 
     // A ticket's id is a number that counts down, and random digits that order those who have seen the same ticket.
     private byte[] NameBehind(KeyEntry? latest)
     {
-        string prefix = QueueOf(owner.Name);
+        string prefix = NumberedOf(owner.Name);
         ReadOnlySpan<byte> id = latest is null ? [] : latest.Key.Span[ValueCodec.Key(prefix).Length..];
         ulong number = id.Length > NumberDigits
             && ulong.TryParse(id[..NumberDigits], NumberStyles.HexNumber, CultureInfo.InvariantCulture, out ulong seen)
             ? seen - 1
             : ulong.MaxValue;
-        string random = RandomNumberGenerator.GetHexString(TicketIdLength - NumberDigits, lowercase: true);
+        string random = RandomNumberGenerator.GetHexString(TicketIdLength - NumberDigits - 1, lowercase: true);
         return ValueCodec.Key($"{prefix}{number:x16}{random}");
     }
 
@@ -101,7 +104,7 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
     }
 
     private async Task<KeyEntry?> ReadLatestAsync(CancellationToken cancellation) =>
-        (await ListAsync(QueueOf(owner.Name), after: default, count: 1, cancellation).ConfigureAwait(false))
+        (await ListAsync(NumberedOf(owner.Name), after: default, count: 1, cancellation).ConfigureAwait(false))
         .FirstOrDefault();
 
     // The nearest of the tickets whose turn comes first, beginning with the nearest. Null without a ticket of its own.
@@ -111,7 +114,7 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
             return null;
         // A name without its last letter sorts just before the name.
         List<KeyEntry> tickets = await ListAsync(
-            QueueOf(owner.Name), _ticket.AsMemory(..^1), 1 + FrontPlaces, cancellation).ConfigureAwait(false);
+            NumberedOf(owner.Name), _ticket.AsMemory(..^1), 1 + FrontPlaces, cancellation).ConfigureAwait(false);
         return tickets is [var first, .. var ahead] && first.Key.Span.SequenceEqual(_ticket) ? ahead : null;
     }
 

@@ -105,6 +105,21 @@ public sealed class LockTests : IAsyncLifetime
         await held.DisposeAsync();
     }
 
+    // A client of 0.11.0 names its ticket at random, and waits for all tickets that were written before its own.
+    [Fact]
+    public async Task A_waiter_does_not_wait_for_a_later_ticket_with_a_random_name()
+    {
+        HeldLock held = await Job.AcquireAsync();
+        Task<HeldLock> waiter = Job.AcquireAsync();
+        await UntilWaitingAsync(1);
+        await _store.SetAsync("job/waiting{job}/" + new string('f', 32), "other");
+
+        await held.DisposeAsync();
+
+        await (await waiter.WaitAsync(Waiting.Patience)).DisposeAsync();
+        Assert.Null(await Job.TryAcquireAsync());
+    }
+
     [Fact]
     public async Task A_waiter_whose_listing_lags_behind_its_ticket_is_still_woken_by_the_release()
     {
