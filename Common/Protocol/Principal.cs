@@ -131,7 +131,7 @@ internal sealed class Principal
         return OwnsConsumer(consumer) ? asConsumer : Ruling.OthersDeadLetters;
     }
 
-    // Whoever may write to a topic could delete it with all its consumers, so their names are not closed to it.
+    // A writer of a topic could delete it with all its consumers, so their names are not closed to it.
     private Ruling DecideOnConsumer(Rights needed, ReadOnlySpan<byte> topic, string consumer)
     {
         Ruling onTopic = DecideOnTopic(needed, topic);

@@ -13,7 +13,7 @@ internal readonly record struct SocketEvent(SocketEventKind Kind, int Value)
     /// <summary>Whether a frame of an encrypted connection was refused. The connection ends next.</summary>
     public bool IsBadFrame => Kind is SocketEventKind.Forged or SocketEventKind.Oversized;
 
-    /// <summary>Whether a connection cannot come to stand, or stay, without somebody doing something.</summary>
+    /// <summary>Whether a connection cannot come to stand, or stay, without an operator's help.</summary>
     public bool IsTrouble => IsBadFrame || Kind
         is SocketEventKind.HandshakeFailed or SocketEventKind.HandshakeFailedProtocol
         or SocketEventKind.HandshakeFailedAuthentication or SocketEventKind.AcceptFailed

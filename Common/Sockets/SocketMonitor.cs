@@ -43,7 +43,7 @@ internal sealed class SocketMonitor : IDisposable
         _watched = watched;
         string address = $"inproc://chorus-monitor-{Interlocked.Increment(ref _made)}";
         watched.Driver.Watch(address, (watchesRefusals ? WatchedWithRefusals : Watched) | SocketEventKind.Connected);
-        // Without a limit: NetMQ's I/O thread would stop at it until somebody looks.
+        // Without a limit: NetMQ's I/O thread would stop at it until the events are read.
         _events = new PairSocket(watched.Context);
         _events.Options.ReceiveHighWatermark = 0;
         _events.Connect(address);

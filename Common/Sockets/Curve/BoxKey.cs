@@ -29,7 +29,7 @@ internal sealed class BoxKey : IDisposable
 
     private ReadOnlySpan<byte> Key => _isErased ? throw new ObjectDisposedException(nameof(BoxKey)) : _key;
 
-    /// <summary>Computes the key; null for a public key of small order, with which everybody would know it.</summary>
+    /// <summary>Computes the key; null for a public key of small order, which would make it public.</summary>
     internal static BoxKey? Between(ReadOnlySpan<byte> publicKey, ReadOnlySpan<byte> secretKey)
     {
         ArgumentOutOfRangeException.ThrowIfNotEqual(publicKey.Length, CurveKeyPair.KeyBytes);

@@ -62,7 +62,7 @@ internal sealed class CurveOpener(BoxKey key, bool isServer, ulong lastCounter) 
         if (command.Length < MessageBytesMin || !command.StartsWith(Message))
             return false;
 
-        // If any higher counter would do, somebody on the path could remove frames unnoticed.
+        // If any higher counter would do, an attacker on the path could remove frames unnoticed.
         ReadOnlySpan<byte> field = command[Message.Length..];
         if (_lastCounter == ulong.MaxValue || BoxKey.CounterOf(field) != _lastCounter + 1)
             return false;

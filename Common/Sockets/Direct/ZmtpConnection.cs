@@ -207,7 +207,7 @@ internal sealed class ZmtpConnection : IWatched
         _state = WireState.Closed;
     }
 
-    /// <summary>Ends the connection: somebody else has its name, its key is revoked, or too much waits.</summary>
+    /// <summary>Ends the connection: another peer has its name, its key is revoked, or too much waits.</summary>
     internal void Displace() => Lose(0);
 
     /// <summary>Has another reactor move its bytes.</summary>

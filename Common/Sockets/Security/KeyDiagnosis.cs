@@ -118,7 +118,7 @@ internal sealed class KeyDiagnosis(ZmqContext context, Endpoint server)
             $"Name the keyring of its cluster with -keyring or {Keyring.FolderVariable}", IsFinal: true),
         ({ Mechanism: Mechanism.Null }, { } keys) => new KeyFault(
             $"{server} uses no CURVE keys, but this process uses the keyring {keys.Folder}",
-            "Check the address first, because whoever answers there has not proved who it is. If it is right, start "
+            "Check the address first, because the server there has not proved who it is. If it is right, start "
                 + $"that server with -keyring, or this process without -keyring and {Keyring.FolderVariable}",
             IsFinal: true),
         ({ Mechanism: Mechanism.Curve, IsLasting: true }, { } keys) => new KeyFault(

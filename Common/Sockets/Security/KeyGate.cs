@@ -61,7 +61,7 @@ internal sealed class KeyGate : IDisposable
         if (HolderOf(key, door) is { } admitted)
             return admitted;
         TrustedKey? holder = _trusted.Find(key);
-        // Seen at once by somebody who looks for a key that was copied wrongly.
+        // Seen at once by an operator who looks for a key that was copied wrongly.
         string which = holder is null
             ? $"its CURVE key {key[..KeyLettersShown]}... is not in {_trusted.Folder}"
             : $"the CURVE key of {holder.Name} has the role {holder.Grant}";
