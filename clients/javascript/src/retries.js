@@ -62,8 +62,11 @@ export class Retries {
     return Infinity;
   }
 
-  /** @param {ChorusError} error Gets its `maybeApplied`. */
-  note(error) {
+  /**
+   * @param {ChorusError} error Gets its `maybeApplied`.
+   * @param {boolean} [isCutShort] Whether the time of the call has run out during the attempt.
+   */
+  note(error, isCutShort = false) {
     const { server, unsent } = error.problem;
     if (error.code === "bad_certificate") {
       this.untrusted.add(server);
@@ -71,9 +74,14 @@ export class Retries {
       this.mayHaveArrived ||= !unsent;
     }
     error.maybeApplied = this.#isWrite && this.mayHaveArrived;
-    // That a server is down or late says less than that one belongs to another cluster.
-    if (error.code !== "unreachable" || this.lastError?.code !== "other_cluster") this.lastError = error;
-    else this.lastError.maybeApplied = error.maybeApplied;
+    // That a server is down or late says less than that one belongs to another cluster. That an attempt has had no
+    // time says less than any earlier error.
+    const earlier = this.lastError;
+    if (earlier && error.code === "unreachable" && (isCutShort || earlier.code === "other_cluster")) {
+      earlier.maybeApplied = error.maybeApplied;
+    } else {
+      this.lastError = error;
+    }
     this.failures++;
   }
 }

@@ -191,7 +191,7 @@ export class Servers {
         if (reply) return reply;
       } catch (error) {
         if (error === signal?.reason || !(error instanceof ChorusError)) throw error;
-        retries.note(error);
+        retries.note(error, deadline.leftMs() <= 0);
         if (!isOutage(error) || request.isShared || retries.untrusted.size === this.count) throw error;
         if (batch && !retries.mayHaveArrived) {
           body = undefined;

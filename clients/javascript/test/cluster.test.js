@@ -12,7 +12,10 @@ function serve(...headers) {
     const number = Number(hostname[1]);
     const header = network.headers[number];
     if (network.hung.has(number)) return new Promise(() => {});
-    if (!header) throw new Error("failed", { cause: { code: "ECONNREFUSED" } });
+    if (!header) {
+      if (network.hangsAfterRefusal && request.method === "POST") network.hung.add(number);
+      throw new Error("failed", { cause: { code: "ECONNREFUSED", message: "it is refused" } });
+    }
     const fields = { "X-Chorus-Cluster": header, "Content-Type": "application/json" };
     const respond = (status, json) => new Response(JSON.stringify(json), { status, headers: fields });
     if (pathname === "/readyz") return respond(network.unready.has(number) ? 503 : 200, {});
@@ -82,6 +85,15 @@ test("an attempt that the timeout cuts short does not hide that the server is of
   network.headers[0] = "empty";
   network.hangsAfterRefusal = true;
   await assert.rejects(client.set("k", "v"), { code: "other_cluster", maybeApplied: true });
+});
+
+test("an attempt that the timeout cuts short does not hide that the server is down", async () => {
+  const network = serve("a");
+  const client = network.connect(2_000);
+  await outcomeOf(client, undefined);
+  network.headers[0] = undefined;
+  network.hangsAfterRefusal = true;
+  await assert.rejects(client.set("k", "v"), { message: /it is refused/, maybeApplied: true });
 });
 
 test("a client follows a cluster that descends from its own, and does not go back", async () => {

@@ -56,16 +56,18 @@ class Retries:
             self.body = None
             self.request.batch.discard_body()
 
-    def note(self, error: ChorusError) -> None:
-        """Also gives the error its `maybe_applied`."""
+    def note(self, error: ChorusError, is_cut_short: bool = False) -> None:
+        """Also gives the error its `maybe_applied`. An attempt is cut short if the time of its call has run out."""
         unsent = error.problem.get("unsent")
         if error.code == "bad_certificate":
             self.untrusted.add(error.problem["server"])
         elif is_outage(error):
             self._may_have_arrived |= not unsent
         error.maybe_applied = self._is_write and self._may_have_arrived
-        # That a server is down or late says less than that one belongs to another cluster.
-        if not (error.code == "unreachable" and self.last_error and self.last_error.code == "other_cluster"):
+        # That a server is down or late says less than that one belongs to another cluster. That an attempt has had no
+        # time says less than any earlier error.
+        says_less = self.last_error and (is_cut_short or self.last_error.code == "other_cluster")
+        if not (error.code == "unreachable" and says_less):
             self.last_error = error
         self.failures += 1
 

@@ -167,7 +167,7 @@ class Servers:
                 reply = await self._attempt_in_pool(retries.request, deadline, retries)
                 break
             except ChorusError as error:
-                retries.note(error)
+                retries.note(error, is_cut_short=not deadline.left())
                 if not is_outage(error) or retries.request.is_shared or len(retries.untrusted) == len(self.urls):
                     raise
             retries.reopen_batch()

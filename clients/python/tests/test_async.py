@@ -137,19 +137,25 @@ class AsyncTests(unittest.IsolatedAsyncioTestCase):
             for listens in (False, True):
                 if listens:
                     server.listen()
-                async with AsyncChorus(f"http://127.0.0.1:{server.getsockname()[1]}", timeout=2) as chorus:
-                    with self.assertRaises(ChorusError) as caught:
-                        await chorus.publish("t", 1)
-                self.assertEqual(caught.exception.maybe_applied, listens)
-                self.assertEqual(caught.exception.problem.get("unsent"), None if listens else "no_listener")
+                error = await self.failure_at(server, "publish", "t", 1)
+                self.assertEqual(error.maybe_applied, listens)
+                self.assertEqual(error.problem.get("unsent"), None if listens else "no_listener")
 
     async def test_a_refused_connection_is_the_cause_of_its_error(self):
         with socket.socket() as closed:
             closed.bind(("127.0.0.1", 0))
-            async with AsyncChorus(f"http://127.0.0.1:{closed.getsockname()[1]}", timeout=2) as chorus:
+            error = await self.failure_at(closed, "get", "k")
+        self.assertIsInstance(error.__cause__, ConnectionRefusedError)
+
+    async def failure_at(self, server, method, *arguments):
+        """A busy machine may use up a short timeout before the first attempt has reached the server."""
+        for timeout in (2, 8, 32):
+            async with AsyncChorus(f"http://127.0.0.1:{server.getsockname()[1]}", timeout=timeout) as chorus:
                 with self.assertRaises(ChorusError) as caught:
-                    await chorus.get("k")
-        self.assertIsInstance(caught.exception.__cause__, ConnectionRefusedError)
+                    await getattr(chorus, method)(*arguments)
+            if caught.exception.maybe_applied or not isinstance(caught.exception.__cause__, TimeoutError | None):
+                break
+        return caught.exception
 
     def test_an_old_aiohttp_is_named(self):
         code = "import aiohttp, chorus_client; aiohttp.__version__ = '3.8.4'; chorus_client.AsyncChorus('http://a')"

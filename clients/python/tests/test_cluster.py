@@ -53,19 +53,25 @@ class Network:
         return f"http://127.0.0.1:{server.server_port}"
 
     def _serve(self, number: int, path: str, wanted: list[str]) -> tuple[int, dict[str, str]]:
+        is_probe = path in ("/readyz", "/slots")
         if not (header := self.headers[number]):
+            if not is_probe:
+                self._count_refusal()
             return 502, {"code": "unreachable", "unsent": "no_listener"}
-        if path in ("/readyz", "/slots"):
+        if is_probe:
             return 503 if number in self.unready else 200, {}
         own, *words = header.split()
         is_own = wanted[:1] == [own] or any(word.startswith("store=") and word in wanted for word in words)
         if wanted and (not is_own or f"from={own}" in wanted):
-            if not self.prompt_refusals:
-                self._has_ended.wait()
-            self.prompt_refusals -= 1
+            self._count_refusal()
             return 503, {"code": "other_cluster", "unsent": "other_cluster"}
         self.served.append(own)
         return 200, {}
+
+    def _count_refusal(self) -> None:
+        if not self.prompt_refusals:
+            self._has_ended.wait()
+        self.prompt_refusals -= 1
 
 
 class BlockingTests(unittest.TestCase):
@@ -120,6 +126,15 @@ class BlockingTests(unittest.TestCase):
         network.prompt_refusals = 1
         error = self.failure_of(call, "set", "k", "v")
         self.assertEqual((error.code, error.maybe_applied), ("other_cluster", True))
+
+    def test_an_attempt_that_the_timeout_cuts_short_does_not_hide_that_the_server_is_down(self) -> None:
+        network = Network(self, "a")
+        call = self.connect(network, timeout=3)
+        call("set", "k", "v")
+        network.headers[0] = None
+        network.prompt_refusals = 1
+        error = self.failure_of(call, "set", "k", "v")
+        self.assertEqual((error.status, error.maybe_applied), (502, True))
 
     def test_a_client_follows_a_cluster_that_descends_from_its_own_and_does_not_go_back(self) -> None:
         network = Network(self, "a", None)
