@@ -6,7 +6,7 @@ from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from typing import Any
 
-from clusters import Cluster, Server, eventually
+from clusters import FIRST_PORTS, Cluster, Server, eventually
 
 FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
 
@@ -54,6 +54,11 @@ class SingleReplica(Cluster):
 
 class LaggingReplica(SingleReplica):
     """Its clock was corrected by a quarter of an hour, which the time of its log takes an hour to follow."""
+
+    def __init__(self, folder: Path, offset: int, *, spare_offset: int) -> None:
+        super().__init__(folder, offset)
+        # For a cluster that is restored from this one.
+        self.spare_port = FIRST_PORTS["port"] + spare_offset
 
     def start(self) -> None:
         self._start_behind("-15m")

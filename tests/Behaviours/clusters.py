@@ -4,6 +4,7 @@ import http.client
 import json
 import os
 import socket
+import ssl
 import subprocess
 import threading
 import time
@@ -45,7 +46,10 @@ ADMINISTRATOR = Grant("client")
 
 @dataclass(frozen=True)
 class Access:
-    """All that an adapter needs to connect. Without encryption there is no keyring, caller or token."""
+    """All that an adapter needs to connect. Without encryption there is no keyring, caller or token.
+
+    `certificate` is a file with the authority, and with the client's certificate and key.
+    """
 
     servers: tuple[str, ...]
     http: tuple[str, ...]
@@ -54,6 +58,7 @@ class Access:
     keyring: str | None = None
     caller: str | None = None
     token: str | None = None
+    certificate: str | None = None
     zone: str = "UTC"
     timeout_seconds: int = 100
 
@@ -87,6 +92,7 @@ class Server:
     def __init__(self, name: str, offset: int) -> None:
         self.name = name
         self.variables: dict[str, str] = {}
+        self.tls: ssl.SSLContext | None = None
         self._offset = offset
         self._process: subprocess.Popen[bytes] | None = None
 
@@ -115,7 +121,11 @@ class Server:
         """The JSON of a response with the status 200, or True if it has other text. None in any other case."""
         if self._process and self._process.poll() is not None:
             raise ChildProcessError(f"{self.name} has ended; see {self.name}.log")
-        connection = http.client.HTTPConnection(self.address("http"), timeout=PATIENCE_SECONDS)
+        connection = (
+            http.client.HTTPSConnection(self.address("http"), timeout=PATIENCE_SECONDS, context=self.tls)
+            if self.tls
+            else http.client.HTTPConnection(self.address("http"), timeout=PATIENCE_SECONDS)
+        )
         try:
             connection.request("GET", path, headers={"Authorization": f"Bearer {token}"} if token else {})
             response = connection.getresponse()
@@ -130,7 +140,7 @@ class Server:
 
 
 class Cluster:
-    """What both kinds of cluster have in common. Its files are in `folder`."""
+    """What all kinds of cluster have in common. Its files are in `folder`."""
 
     def __init__(self, folder: Path, replicas: list[Server], logger: Server | None = None) -> None:
         self.folder = folder
@@ -189,43 +199,19 @@ class Cluster:
         eventually("the servers are ready", lambda: all(server.get("/readyz") for server in servers))
 
 
-class SecureCluster(Cluster):
-    """Three voters and a Logger, with CURVE keys and tokens."""
+class ClusterWithKeys(Cluster):
+    """It has CURVE keys and tokens, and admits a caller for each grant."""
 
-    def __init__(self, folder: Path, port_shift: int) -> None:
-        replicas = [Server(f"node{number}", port_shift + number) for number in range(3)]
-        super().__init__(folder, replicas, Server("log", port_shift + 3))
+    def __init__(self, folder: Path, replicas: list[Server], logger: Server | None = None) -> None:
+        super().__init__(folder, replicas, logger)
         self._keyring = str(folder / "keys")
         self._callers: dict[Grant, dict[str, str]] = {}
         self._admitting = threading.Lock()
 
-    def start(self) -> None:
-        assert self.logger
+    def _make_keys(self) -> None:
         self.run("access", "new", "server")
         self.run("access", "new", ",".join(replica.name for replica in self.replicas), "-role", "member")
-        self.run("access", "new", self.logger.name, "-role", "observer")
         self._callers[ADMINISTRATOR] = self._admit("client", ADMINISTRATOR)
-        keyring = ["-keyring", self._keyring]
-        founder, *others = self.replicas
-        join = ["-join", founder.address("hjoin")]
-        self._start_replica(founder, *keyring)
-        self._await_ready([founder])
-        for replica in others:
-            self._start_replica(replica, *keyring, *join)
-        self.logger.start("Logger", self.folder, ["raft", "http", "kafka"], [*keyring, *join])
-        self._await_ready(self.servers)
-        eventually("all replicas vote", lambda: self._count_voters() == len(self.replicas))
-
-    def find_leader(self) -> Server | None:
-        running = (replica for replica in self.replicas if replica.is_started)
-        return next((replica for replica in running if self._status(replica).get("role") == "leader"), None)
-
-    def _status(self, server: Server) -> dict[str, Any]:
-        status = server.get("/status", self._callers[ADMINISTRATOR]["token"]) or {"nodes": []}
-        return next((node for node in status["nodes"] if node["id"] == server.name), {})
-
-    def _count_voters(self) -> int:
-        return sum(member["kind"] == "voter" for member in self._status(self.replicas[0]).get("members", []))
 
     def _credentials(self, grant: Grant) -> dict[str, str]:
         with self._admitting:
@@ -275,18 +261,113 @@ def role_at(server: Server, token: str) -> str | None:
     return (server.get("/access", token) or {}).get("role")
 
 
+class SecureCluster(ClusterWithKeys):
+    """Three voters and a Logger."""
+
+    def __init__(self, folder: Path, port_shift: int) -> None:
+        replicas = [Server(f"node{number}", port_shift + number) for number in range(3)]
+        super().__init__(folder, replicas, Server("log", port_shift + 3))
+
+    def start(self) -> None:
+        assert self.logger
+        self._make_keys()
+        self.run("access", "new", self.logger.name, "-role", "observer")
+        keyring = ["-keyring", self._keyring]
+        founder, *others = self.replicas
+        join = ["-join", founder.address("hjoin")]
+        self._start_replica(founder, *keyring)
+        self._await_ready([founder])
+        for replica in others:
+            self._start_replica(replica, *keyring, *join)
+        self.logger.start("Logger", self.folder, ["raft", "http", "kafka"], [*keyring, *join])
+        self._await_ready(self.servers)
+        eventually("all replicas vote", lambda: self._count_voters() == len(self.replicas))
+
+    def fail_over(self) -> None:
+        eventually("there is a leader", self._find_leader).kill()
+        eventually("there is a new leader", self._find_leader)
+        eventually("the others follow it", lambda: all(replica.get("/readyz") for replica in self._running_replicas()))
+
+    def end_majority(self) -> None:
+        for replica in self._running_replicas()[1:]:
+            replica.kill()
+
+    def _running_replicas(self) -> list[Server]:
+        return [replica for replica in self.replicas if replica.is_started]
+
+    def _find_leader(self) -> Server | None:
+        running = self._running_replicas()
+        return next((replica for replica in running if self._status(replica).get("role") == "leader"), None)
+
+    def _status(self, server: Server) -> dict[str, Any]:
+        status = server.get("/status", self._callers[ADMINISTRATOR]["token"]) or {"nodes": []}
+        return next((node for node in status["nodes"] if node["id"] == server.name), {})
+
+    def _count_voters(self) -> int:
+        return sum(member["kind"] == "voter" for member in self._status(self.replicas[0]).get("members", []))
+
+
+class CertifiedReplica(ClusterWithKeys):
+    """One replica with a keyring, whose ports also require a client certificate."""
+
+    def __init__(self, folder: Path, offset: int) -> None:
+        super().__init__(folder, [Server("node0", offset)])
+        self._certificate = str(folder / "tls.pem")
+
+    def start(self) -> None:
+        # One certificate serves as the authority, and for both sides.
+        pem = self._certificate
+        request = ["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=a"]
+        request += ["-addext", "subjectAltName=IP:127.0.0.1", "-addext", "keyUsage=digitalSignature,keyCertSign"]
+        subprocess.run(["openssl", *request, "-keyout", pem, "-out", pem], capture_output=True, check=True)
+        self._make_keys()
+        [replica] = self.replicas
+        replica.tls = ssl.create_default_context(cafile=pem)
+        replica.tls.load_cert_chain(pem)
+        tls = ["-tls-cert", pem, "-tls-key", pem, "-tls-client-ca", pem]
+        self._start_replica(replica, "-keyring", self._keyring, *tls)
+        self._await_ready(self.replicas)
+
+    def _credentials(self, grant: Grant) -> dict[str, str]:
+        return super()._credentials(grant) | {"certificate": self._certificate}
+
+
 class ShardedStore(Cluster):
     """Two groups of one replica each, without encryption and without a Logger."""
 
-    def __init__(self, folder: Path, port_shift: int) -> None:
-        super().__init__(folder, [Server("a", port_shift + 4), Server("b", port_shift + 5)])
+    def __init__(self, folder: Path, offset: int) -> None:
+        super().__init__(folder, [Server("a", offset), Server("b", offset + 1)])
 
     def start(self) -> None:
-        home, other = self.replicas
         for replica in self.replicas:
             self._start_replica(replica)
         self._await_ready(self.replicas)
+        self._add_second_shard()
+
+    def _add_second_shard(self) -> None:
+        home, other = self.replicas
         at_home = ["-servers", home.address("port")]
         self.run("shards", "init", home.name, *at_home)
         self.run("shards", "join", other.name, other.address("port"), *at_home)
         self.run("shards", "wait", *at_home)
+
+
+class RecordedStore(ShardedStore):
+    """The same with a Logger, which was started without further flags before the store got its second shard."""
+
+    def __init__(self, folder: Path, offset: int) -> None:
+        super().__init__(folder, offset)
+        self.logger = Server("log", offset + 2)
+        self._second_recorder = Server("log-2", offset + 3)
+
+    def recorded_keys(self, prefix: str) -> list[str]:
+        """The keys whose writes the Logger has, in either shard."""
+        assert self.logger
+        pages = (one.get(f"/history?prefix={prefix}") for one in (self.logger, self._second_recorder))
+        return [change["key"] for page in pages if page for change in page["changes"]]
+
+    def _add_second_shard(self) -> None:
+        assert self.logger
+        self.logger.start("Logger", self.folder, ["raft", "http"], ["-join", self.replicas[0].address("hjoin")])
+        self._await_ready(self.servers)
+        super()._add_second_shard()

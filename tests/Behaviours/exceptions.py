@@ -26,6 +26,7 @@ KEYS = {
 }
 CHANGES = {
     "watch": "watch keys from a cursor",
+    "watch_until_outage": "learn that a watch is cut off",
     "watch_position": "get a cursor before any change",
     "watch_since": "watch keys from a moment",
     "get.at": "read a key as it was",
@@ -53,6 +54,8 @@ TOPICS = {
     "purge": "purge records, also from what it reads at a Logger",
     "consume": "consume in order, and commit",
     "consume.with_history": "begin a new consumer at a Logger's oldest message",
+    "consume.from_": "begin it at a moment",
+    "consume.results": "publish with its commit",
     "reset": "reset a consumer",
     "work": "work on the jobs of a queue",
 }
@@ -65,6 +68,9 @@ TIMERS = {
 }
 OPERATING = {
     "restore": "restore a backup to a moment",
+    "boot": "start a cluster from it",
+    "salvage": "print the messages that a restore leaves out",
+    "check_logger": "check the settings of a Logger",
     "dump": "print the records of a backup or a Logger",
     "accept_clocks": "accept the clocks after a long pause",
 }
@@ -73,6 +79,8 @@ GENERAL = {
     "text_moments": "write a past moment as text, such as `10m`",
     "passing_refusals": "get an error at once while the clocks are in doubt",
     "logger": "connect to a Logger",
+    "certificate": "use a server that requires client certificates",
+    "rebalance": "divide a consumer's partitions among processes",
 }
 SECTIONS = {
     "Keys": KEYS,
@@ -117,13 +125,36 @@ LACKS = [
     ),
     Lack(
         (MEMCACHED,),
-        (*CHANGES, *TRANSACTIONS, *TOPICS, *TIMERS, *GENERAL, "get.stale", "list", "lock", "set_with"),
+        (
+            *(*CHANGES, *TRANSACTIONS, *TOPICS, *TIMERS, "get.stale", "list", "lock", "set_with"),
+            *(name for name in GENERAL if name != "certificate"),
+        ),
         "memcached's protocol has only the present values of keys that the caller names.",
     ),
     Lack(
         SMALL_CLIENTS,
         ("get.stale", "get_many", "trim", "reset", "timers", "consume", "consume.with_history"),
         "The small clients leave this to [HTTP](http.md).",
+    ),
+    Lack(
+        (HTTP, *SMALL_CLIENTS),
+        ("rebalance",),
+        "Use a [work queue](queues.md).",
+    ),
+    Lack(
+        (SHELL, HTTP, *SMALL_CLIENTS),
+        ("consume.results",),
+        "Use a [FIFO queue](queues.md#jobs-in-order), whose jobs have effects.",
+    ),
+    Lack(
+        (DOTNET, HTTP, *SMALL_CLIENTS, KAFKA),
+        ("consume.from_",),
+        "Reset the consumer to that moment first.",
+    ),
+    Lack(
+        (JAVASCRIPT,),
+        ("certificate",),
+        "It has no option for one. Pass a `fetch` that presents it.",
     ),
     Lack(
         (HTTP, *SMALL_CLIENTS),

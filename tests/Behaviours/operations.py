@@ -141,6 +141,10 @@ class Client:
         """Waits for so many changes after a cursor, which is that of a change or `watch_position`."""
         return [Change(**one) for one in self._call("watch", prefix=prefix, cursor=cursor, count=count)]
 
+    def watch_until_outage(self, prefix: str) -> str:
+        """Watches keys until the interface says that it cannot deliver their changes, and returns its words."""
+        return self._call("watch_until_outage", prefix=prefix)
+
     def watch_position(self) -> str:
         """The present end of the log, as a cursor for `watch`."""
         return self._call("watch_position")
@@ -186,9 +190,22 @@ class Client:
         """A trim after which the interface serves the messages from no Logger."""
         self._call("purge", topic=topic, before=before)
 
-    def consume(self, topic: str, consumer: str, *, count: int, with_history: bool | None = None) -> builtins.list[str]:
-        """Waits for so many messages as an ordered consumer or a Kafka group, commits them, and leaves."""
-        return self._call("consume", topic=topic, consumer=consumer, count=count, with_history=with_history)
+    def consume(
+        self,
+        topic: str,
+        consumer: str,
+        *,
+        count: int,
+        with_history: bool | None = None,
+        from_: str | None = None,
+        results: str | None = None,
+    ) -> builtins.list[str]:
+        """Waits for so many messages as an ordered consumer or a Kafka group, commits them, and leaves.
+
+        A new consumer begins at `from_`. With `results`, each commit publishes the value to that topic.
+        """
+        options = {"with_history": with_history, "from_": from_, "results": results}
+        return self._call("consume", topic=topic, consumer=consumer, count=count, **options)
 
     def reset(self, topic: str, consumer: str, *, to: str) -> None:
         self._call("reset", topic=topic, consumer=consumer, to=to)
@@ -216,6 +233,18 @@ class Client:
         """The index at which a restore of this folder would end."""
         return self._call("restore", backup=backup, to=to)
 
+    def boot(self, backup: str, *, to: str, port: int, key: str) -> str | None:
+        """Starts a cluster from this folder, reads a key there, and stops it."""
+        return self._call("boot", backup=backup, to=to, port=port, key=key)
+
+    def salvage(self, folder: str, topic: str, *, to: str) -> builtins.list[str]:
+        """The values in a Logger's folder that a restore to this moment leaves out."""
+        return self._call("salvage", folder=folder, topic=topic, to=to)
+
+    def check_logger(self, *, variables: Mapping[str, str]) -> None:
+        """Refused if a Logger would not start in this environment."""
+        self._call("check_logger", variables=variables)
+
     def dump(self, backup: str, *, key: str, from_: str) -> builtins.list[tuple[int, str]]:
         """The index and the time of each command on a key."""
         return self._call("dump", backup=backup, key=key, from_=from_)
@@ -230,6 +259,7 @@ class Client:
     def _call(self, operation: str, **arguments: object) -> Any:
         given = {name: value for name, value in arguments.items() if value is not None}
         features = [operation, *(f"{operation}.{name}" for name in given), *self._features]
+        features += ["certificate"] if self.access.certificate else []
         if any(not TYPED_MOMENT.fullmatch(str(given[name])) for name in MOMENTS if name in given):
             features += ["text_moments", f"{operation}.text_moments"]
         for feature in features:

@@ -3,20 +3,36 @@
 import itertools
 import time
 import traceback
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
 import exceptions
 from aged_clusters import IdleReplica, LaggingReplica, ReturnedReplica
-from clusters import Cluster, SecureCluster, ShardedStore, find_port_shift
+from clusters import CertifiedReplica, Cluster, RecordedStore, SecureCluster, ShardedStore, find_port_shift
 from columns import COLUMNS, HTTP, Adapter
 from operations import NotOffered
-from table import CONFIRMING, IDLE, LAGGING, LIMITED_WRITER, RETURNED, SHARDED, UNCONFIRMED, Cell, FailOver, Row
+from table import (
+    CERTIFIED,
+    CONFIRMING,
+    FAIL_OVER,
+    IDLE,
+    LAGGING,
+    LIMITED_WRITER,
+    OUTAGE,
+    RECORDED,
+    RETURNED,
+    SHARDED,
+    UNCONFIRMED,
+    Cell,
+    Mishap,
+    Row,
+)
 
 # Most cells wait most of the time.
 CELLS_AT_ONCE = 12
+CLUSTERS_AT_ONCE = 3
 
 PASSED, NOT_OFFERED, KNOWN_FAULT, FAILED = "passed", "not offered", "known fault", "FAILED"
 
@@ -50,23 +66,19 @@ class Runner:
         port_shift = find_port_shift()
         self._secure = SecureCluster(folder / "secure", port_shift)
         self._others: dict[str, Cluster] = {
-            SHARDED: ShardedStore(folder / SHARDED, port_shift),
+            SHARDED: ShardedStore(folder / SHARDED, port_shift + 4),
             IDLE: IdleReplica(folder / IDLE, port_shift + 6),
-            LAGGING: LaggingReplica(folder / LAGGING, port_shift + 7),
+            LAGGING: LaggingReplica(folder / LAGGING, port_shift + 7, spare_offset=port_shift + 16),
             RETURNED: ReturnedReplica(folder / RETURNED, port_shift + 8, has_expiring_key=False),
             UNCONFIRMED: ReturnedReplica(folder / UNCONFIRMED, port_shift + 9, has_expiring_key=True),
             CONFIRMING: ReturnedReplica(folder / CONFIRMING, port_shift + 10, has_expiring_key=True),
+            CERTIFIED: CertifiedReplica(folder / CERTIFIED, port_shift + 11),
+            RECORDED: RecordedStore(folder / RECORDED, port_shift + 12),
         }
 
-    def start(self, places: Sequence[Place]) -> None:
+    def start_adapters(self, places: Sequence[Place]) -> None:
         for name in {HTTP, *(place.column for place in places)}:
             self.adapters[name] = self.start_adapter(name, COLUMNS[name].command)
-        with ThreadPoolExecutor() as pool:
-            starts = [pool.submit(cluster.start) for cluster in {self._cluster_of(place) for place in places}]
-            for start in starts:
-                start.result()
-        if any(place.setting not in self._others for place in places):
-            self._secure.access(LIMITED_WRITER)
 
     def start_adapter(self, name: str, command: tuple[str | Path, ...]) -> Adapter:
         self._all_adapters.append(Adapter(name, command, self._folder))
@@ -89,31 +101,58 @@ class Runner:
             for operation in adapter.operations() - offered:
                 yield f"the adapter {name} has {operation}, but exceptions.py does not list it as offered"
 
+    def run_in_own_clusters(self, places: Sequence[Place]) -> list[Outcome]:
+        """Runs the cells of the settings that have a cluster of their own. Each runs only as long as it is needed."""
+
+        def run_setting(setting: str) -> list[Outcome]:
+            own = [place for place in places if place.setting == setting]
+            if not own:
+                return []
+            self._others[setting].start()
+            outcomes = self.run(own)
+            self._others[setting].stop()
+            return outcomes
+
+        with ThreadPoolExecutor(CLUSTERS_AT_ONCE) as pool:
+            return [outcome for outcomes in pool.map(run_setting, self._others) for outcome in outcomes]
+
+    def start_shared_cluster(self, places: Sequence[Place]) -> list[Place]:
+        """Returns the places that need it."""
+        shared = [place for place in places if place.setting not in self._others]
+        if shared:
+            self._secure.start()
+            self._secure.access(LIMITED_WRITER)
+        return shared
+
     def run(self, places: Sequence[Place], adapters: Mapping[str, Adapter] | None = None) -> list[Outcome]:
-        """Runs cells that need no fail-over."""
+        """Runs cells that need no mishap."""
         pool = ThreadPoolExecutor(CELLS_AT_ONCE)
         try:
             return list(pool.map(lambda place: self._run_cell(place, adapters or self.adapters, None), places))
         finally:
             pool.shutdown(wait=False, cancel_futures=True)
 
-    def run_with_fail_over(self, places: Sequence[Place]) -> list[Outcome]:
-        """Runs all these cells at once. It must come last, because the leader is not started again."""
+    def run_with_mishaps(self, places: Sequence[Place]) -> list[Outcome]:
+        """This must come last, because the voters that it kills are not started again."""
+        outcomes = self._run_with(self._secure.fail_over, [one for one in places if one.row.mishap == FAIL_OVER])
+        return outcomes + self._run_with(self._secure.end_majority, [one for one in places if one.row.mishap == OUTAGE])
+
+    def _run_with(self, cause: Callable[[], None], places: Sequence[Place]) -> list[Outcome]:
         if not places:
             return []
-        fail_over = FailOver(len(places))
+        mishap = Mishap(len(places))
         with ThreadPoolExecutor(len(places)) as pool:
-            outcomes = pool.map(lambda place: self._run_cell(place, self.adapters, fail_over), places)
-            fail_over.run(self._secure)
+            outcomes = pool.map(lambda place: self._run_cell(place, self.adapters, mishap), places)
+            mishap.run(cause)
             return list(outcomes)
 
     def _cluster_of(self, place: Place) -> Cluster:
         return self._others.get(place.setting, self._secure)
 
-    def _run_cell(self, place: Place, adapters: Mapping[str, Adapter], fail_over: FailOver | None) -> Outcome:
+    def _run_cell(self, place: Place, adapters: Mapping[str, Adapter], mishap: Mishap | None) -> Outcome:
         began = time.monotonic()
         cluster, adapter = self._cluster_of(place), adapters[place.column]
-        cell = Cell(next(self._numbers), place.setting, cluster, adapter, adapters[HTTP], fail_over)
+        cell = Cell(next(self._numbers), place.setting, cluster, adapter, adapters[HTTP], mishap)
         verdict, details = judge(place, cell)
         cell.leave()
         return Outcome(place, verdict, time.monotonic() - began, details)

@@ -10,7 +10,7 @@ from itertools import count
 from typing import TypeVar
 from urllib.parse import quote
 
-from clusters import ADMINISTRATOR, PATIENCE_SECONDS, Cluster, Grant, SecureCluster, Server, eventually
+from clusters import ADMINISTRATOR, PATIENCE_SECONDS, Cluster, Grant, Server, eventually
 from columns import Adapter
 from operations import Client, Refusal, text_of
 
@@ -19,7 +19,11 @@ ADMIN, PREFIX, LOGGER, SHARDED = "admin", "prefix", "logger", "sharded"
 # These have a replica of their own, which aged_clusters.py describes.
 IDLE, LAGGING, RETURNED, UNCONFIRMED, CONFIRMING = "idle", "lagging", "returned", "unconfirmed", "confirming"
 WITH_FAKED_CLOCK = (LAGGING, RETURNED, UNCONFIRMED, CONFIRMING)
-SETTINGS = (ADMIN, PREFIX, LOGGER, SHARDED, IDLE, *WITH_FAKED_CLOCK)
+CERTIFIED, RECORDED = "certified", "recorded"
+SETTINGS = (ADMIN, PREFIX, LOGGER, SHARDED, IDLE, *WITH_FAKED_CLOCK, CERTIFIED, RECORDED)
+
+# What may befall the shared cluster during a row: its leader dies, or a majority of its voters.
+FAIL_OVER, OUTAGE = "fail-over", "outage"
 
 OWN_PREFIX = "app."
 LIMITED_WRITER = Grant("writer", prefixes=(OWN_PREFIX,))
@@ -34,25 +38,25 @@ class Row:
     name: str
     check: Check
     settings: tuple[str, ...]
-    has_fail_over: bool
+    mishap: str | None
 
 
 ROWS: dict[str, Row] = {}
 
 
-def row(*further: str, only: tuple[str, ...] = (ADMIN, PREFIX), fail_over: bool = False) -> Callable[[C], C]:
+def row(*further: str, only: tuple[str, ...] = (ADMIN, PREFIX), mishap: str | None = None) -> Callable[[C], C]:
     """Adds a row, which runs as an administrator, as a caller with a prefix, and in the further settings."""
 
     def add(check: C) -> C:
         assert check.__name__ not in ROWS, f"two rows are called {check.__name__}"
-        ROWS[check.__name__] = Row(check.__name__, check, (*only, *further), fail_over)
+        ROWS[check.__name__] = Row(check.__name__, check, (*only, *further), mishap)
         return check
 
     return add
 
 
-class FailOver:
-    """One death of the leader, which all cells that need one share."""
+class Mishap:
+    """One fail-over or outage, which all cells that need one share."""
 
     def __init__(self, cells: int) -> None:
         self._missing = cells
@@ -66,16 +70,12 @@ class FailOver:
             if self._missing == 0:
                 self.all_have_arrived.set()
 
-    def run(self, cluster: SecureCluster) -> None:
+    def run(self, cause: Callable[[], None]) -> None:
         try:
             self.all_have_arrived.wait()
-            leader = eventually("there is a leader", cluster.find_leader)
             # Lets the cells get their calls under way.
             time.sleep(0.3)
-            leader.kill()
-            eventually("there is a new leader", cluster.find_leader)
-            others = [replica for replica in cluster.replicas if replica is not leader]
-            eventually("the others follow it", lambda: all(replica.get("/readyz") for replica in others))
+            cause()
         finally:
             self.is_over.set()
 
@@ -89,16 +89,17 @@ class Cell:
     """
 
     def __init__(
-        self, number: int, setting: str, cluster: Cluster, adapter: Adapter, http: Adapter, fail_over: FailOver | None
+        self, number: int, setting: str, cluster: Cluster, adapter: Adapter, http: Adapter, mishap: Mishap | None
     ) -> None:
         self.column = adapter.name
         self.setting = setting
         self.cluster = cluster
         self._number = number
         self._adapter = adapter
-        self._fail_over = fail_over
+        self._mishap = mishap
         self.other = Client(http, cluster.access())
-        self.client = self.caller(LIMITED_WRITER if setting == PREFIX else ADMINISTRATOR)
+        self._grant = LIMITED_WRITER if setting in (PREFIX, CERTIFIED) else ADMINISTRATOR
+        self.client = self.caller(self._grant)
 
     def caller(self, grant: Grant) -> Client:
         """The interface under test with other rights. Each new grant takes a few seconds, so rows should share them."""
@@ -107,6 +108,11 @@ class Cell:
             return Client(self._adapter, self.cluster.access(grant, at=[self.cluster.logger]), ["logger"])
         # The first replica is the leader, at which `other` writes.
         return Client(self._adapter, self.cluster.access(grant, at=self.cluster.replicas[::-1]))
+
+    def at_last_voter(self) -> Client:
+        """The interface under test, connected only to the voter that an outage leaves."""
+        voter = next(replica for replica in self.cluster.replicas if replica.is_started)
+        return Client(self._adapter, self.cluster.access(self._grant, at=[voter]))
 
     def cluster_as(self, kind: type[K]) -> K:
         """The cluster, for a row that runs only in a setting of that kind."""
@@ -147,24 +153,32 @@ class Cell:
 
     def across_fail_over(self) -> Iterator[int]:
         """Counts from 0, beginning before the leader is killed and ending after its successor is ready."""
-        fail_over = self._fail_over
-        assert fail_over, "the row needs fail_over=True, and can have only one"
         yield 0
-        self.leave()
-        fail_over.all_have_arrived.wait(5 * PATIENCE_SECONDS)
+        mishap = self._arrive()
         for number in count(1):
-            is_last = fail_over.is_over.is_set()
+            is_last = mishap.is_over.is_set()
             yield number
             if is_last:
                 return
             # An interface that refuses at once must not use up the processor.
             time.sleep(0.02)
 
+    def await_outage(self) -> None:
+        """Returns when only one voter is left."""
+        self._arrive().is_over.wait(PATIENCE_SECONDS)
+
     def leave(self) -> None:
-        """Keeps the fail-over from waiting for this cell any longer."""
-        if self._fail_over:
-            self._fail_over.arrive()
-            self._fail_over = None
+        """Keeps the mishap from waiting for this cell any longer."""
+        if self._mishap:
+            self._mishap.arrive()
+            self._mishap = None
+
+    def _arrive(self) -> Mishap:
+        mishap = self._mishap
+        assert mishap, "the row must name its mishap, and can have only one"
+        self.leave()
+        mishap.all_have_arrived.wait(5 * PATIENCE_SECONDS)
+        return mishap
 
 
 @dataclass

@@ -67,6 +67,15 @@ const operations = {
     Array.fromAsync(chorus.history(prefix, { isPrefix: true, from: momentOf(from_), to: momentOf(to) }), changeOf),
   watch: async (chorus, { prefix, cursor, count }) =>
     (await take(chorus.watch(prefix, { from: cursor }), count)).map(changeOf),
+  watch_until_outage: (_, { prefix }, access) =>
+    new Promise((resolve, reject) => {
+      const stop = new AbortController();
+      const onError = (error) => {
+        resolve(error.message);
+        stop.abort();
+      };
+      take(connect(access, { onError }).watch(prefix, { signal: stop.signal }), 1).catch(reject);
+    }),
   create_topic: (chorus, { topic, partitions, compact }) => chorus.createTopic(topic, { partitions, compact }),
 
   async publish(chorus, { topic, values, key, idempotency_key }) {
@@ -101,11 +110,12 @@ const operations = {
 
 const clients = new Map();
 
-function clientOf(access) {
+function connect(access, options) {
   const urls = access.http.map((address) => `http://${address}`);
-  const connect = () => new Chorus(urls, { token: access.token ?? undefined, timeoutMs: 100_000 });
-  return clients.getOrInsertComputed(JSON.stringify(access), connect);
+  return new Chorus(urls, { token: access.token ?? undefined, timeoutMs: 100_000, ...options });
 }
+
+const clientOf = (access) => clients.getOrInsertComputed(JSON.stringify(access), () => connect(access));
 
 async function replyTo(request) {
   const unread = new Set(Object.keys(request.arguments));
@@ -115,7 +125,7 @@ async function replyTo(request) {
   };
   try {
     const values = new Proxy(request.arguments, { get: noteRead });
-    const result = await operations[request.operation](clientOf(request.access), values);
+    const result = await operations[request.operation](clientOf(request.access), values, request.access);
     return unread.size > 0 ? { crash: `it has ignored ${[...unread]}` } : { result };
   } catch (error) {
     if (error instanceof RangeError) return { refusal: { code: "invalid_argument", message: error.message } };

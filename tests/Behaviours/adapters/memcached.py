@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from typing import Any
 
+from certificates import context_of
 from pymemcache.client.base import Client
 from pymemcache.exceptions import MemcacheClientError, MemcacheServerError, MemcacheUnexpectedCloseError
 from refusal import Refusal
@@ -13,6 +14,7 @@ class Adapter:
     def __init__(self, access: dict[str, Any]) -> None:
         self._addresses = access["memcached"]
         self._token = access["token"]
+        self._tls = context_of(access["certificate"])
 
     def get(self, key):
         return self.get_many([key])[0]
@@ -59,7 +61,9 @@ class Adapter:
     def _connect(self) -> Client:
         for address in self._addresses:
             host, port = address.split(":")
-            cache = Client((host, int(port)), default_noreply=False, encoding="utf-8", timeout=110)
+            cache = Client(
+                (host, int(port)), default_noreply=False, encoding="utf-8", timeout=110, tls_context=self._tls
+            )
             try:
                 if self._token:
                     cache.set("auth", f"user {self._token}")

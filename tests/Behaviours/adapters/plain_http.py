@@ -8,6 +8,7 @@ from itertools import islice
 from typing import Any
 from urllib.parse import quote, urlencode
 
+from certificates import context_of
 from refusal import Refusal
 
 
@@ -41,6 +42,7 @@ def events_in(response: http.client.HTTPResponse) -> Iterator[dict[str, str]]:
 class Adapter:
     def __init__(self, access: dict[str, Any]) -> None:
         self._addresses = access["http"]
+        self._tls = context_of(access["certificate"])
         self._authorization = access["token"] and f"Bearer {access['token']}"
 
     def get(self, key, at=None, stale=False):
@@ -100,6 +102,13 @@ class Adapter:
     def watch(self, prefix, cursor, count):
         with self._open("GET", "/watch", {"prefix": prefix}, headers={"Last-Event-ID": cursor}) as response:
             return [change_of(fields) for fields in islice(self._data_in(response, "set", "delete"), count)]
+
+    def watch_until_outage(self, prefix):
+        with self._open("GET", "/watch", {"prefix": prefix}) as response:
+            for event in events_in(response):
+                if event.get("event") == "unavailable":
+                    return event["data"]
+        raise Refusal("unavailable", "the stream has ended")
 
     def watch_position(self):
         with self._open("GET", "/watch", {"prefix": ""}) as response:
@@ -208,7 +217,11 @@ class Adapter:
 
     def _connect(self) -> http.client.HTTPConnection:
         for address in self._addresses:
-            connection = http.client.HTTPConnection(address, timeout=110)
+            connection = (
+                http.client.HTTPSConnection(address, timeout=110, context=self._tls)
+                if self._tls
+                else http.client.HTTPConnection(address, timeout=110)
+            )
             try:
                 connection.connect()
                 return connection

@@ -10,8 +10,10 @@ from typing import Any
 from chorus_client import AsyncChorus
 from python_shared import (
     Handler,
+    Warned,
     add_steps,
     change_of,
+    ends_at_warning,
     message_of,
     moments,
     named_options,
@@ -86,6 +88,14 @@ class Adapter:
     @in_loop
     async def watch(self, prefix, cursor, count):
         return [change_of(change) for change in await take(self._chorus.watch(prefix, from_=cursor), count)]
+
+    @in_loop
+    async def watch_until_outage(self, prefix):
+        ends_at_warning.set(True)
+        try:
+            await take(self._chorus.watch(prefix), 1)
+        except Warned as warning:
+            return str(warning)
 
     @in_loop
     async def create_topic(self, topic, partitions, compact):

@@ -8,8 +8,10 @@ from typing import Any
 from chorus_client import Chorus
 from python_shared import (
     Handler,
+    Warned,
     add_steps,
     change_of,
+    ends_at_warning,
     message_of,
     moments,
     named_options,
@@ -67,6 +69,14 @@ class Adapter:
     def watch(self, prefix, cursor, count):
         with closing(self._chorus.watch(prefix, from_=cursor)) as changes:
             return [change_of(change) for change in islice(changes, count)]
+
+    @refusals()
+    def watch_until_outage(self, prefix):
+        ends_at_warning.set(True)
+        try:
+            next(self._chorus.watch(prefix))
+        except Warned as warning:
+            return str(warning)
 
     @refusals()
     def create_topic(self, topic, partitions, compact):

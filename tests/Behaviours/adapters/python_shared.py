@@ -1,11 +1,14 @@
 """What the adapters of both Python clients have in common."""
 
+import logging
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
+from contextvars import ContextVar
 from datetime import datetime
 from typing import Any
 
+from certificates import context_of
 from chorus_client import ChorusError, Job, Message, RejectJob, Transaction
 from refusal import Refusal
 
@@ -32,7 +35,25 @@ def named_options() -> Iterator[None]:
 
 
 def options_of(access: dict[str, Any]) -> dict[str, Any]:
-    return {"servers": [f"http://{address}" for address in access["http"]], "token": access["token"], "timeout": 100}
+    tls = context_of(access["certificate"])
+    servers = [f"{'https' if tls else 'http'}://{address}" for address in access["http"]]
+    return {"servers": servers, "token": access["token"], "timeout": 100, "tls": tls}
+
+
+class Warned(Exception):
+    """Ends a call at its first warning, by which the client reports an outage while it keeps trying."""
+
+
+ends_at_warning = ContextVar("ends_at_warning", default=False)
+
+
+def end_at_warning(record: logging.LogRecord) -> bool:
+    if ends_at_warning.get():
+        raise Warned(record.getMessage())
+    return True
+
+
+logging.getLogger("chorus_client").addFilter(end_at_warning)
 
 
 def time_of(text: str) -> datetime:

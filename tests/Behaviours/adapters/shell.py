@@ -4,6 +4,7 @@ import json
 import os
 import subprocess
 from pathlib import Path
+from subprocess import DEVNULL, PIPE
 from typing import Any
 
 from refusal import Refusal
@@ -87,6 +88,14 @@ class Adapter:
     def watch(self, prefix, cursor, count):
         return [change_of(line) for line in self._run("watch", prefix, *flags(cursor=cursor, count=count))]
 
+    def watch_until_outage(self, prefix):
+        command = [CLIENT, "watch", prefix, "-timeout=5"]
+        with subprocess.Popen(command, env=self._environment(), stdout=DEVNULL, stderr=PIPE, text=True) as watch:
+            try:
+                return next(line for line in watch.stderr if line.startswith(("warning", "error")))
+            finally:
+                watch.kill()
+
     def lock(self, name, fenced_key):
         return self._run("lock", name, "--", "sh", "-c", UNDER_LOCK, "sh", CLIENT, name, fenced_key)[0]
 
@@ -106,8 +115,8 @@ class Adapter:
     def trim(self, topic, before):
         self._run("topic", "trim", topic, *flags(before=before))
 
-    def consume(self, topic, consumer, count, with_history=False):
-        options = flags(consumer=consumer, count=count, from_="start" if with_history else None)
+    def consume(self, topic, consumer, count, with_history=False, from_=None):
+        options = flags(consumer=consumer, count=count, from_="start" if with_history else from_)
         return [line["value"] for line in self._run("subscribe", topic, *options)]
 
     def reset(self, topic, consumer, to):
@@ -134,6 +143,23 @@ class Adapter:
     def restore(self, backup, to):
         return self._run("restore", backup, "-dry-run", *flags(to=to, data=f"{backup}.node", id="new"))[0]["index"]
 
+    def boot(self, backup, to, port, key):
+        folder = flags(dir=f"{backup}.cluster")
+        self._run("cluster", "boot", "1", *folder, *flags(from_=backup, to=to, port=port))
+        try:
+            return self._run("get", key, *flags(servers=f"127.0.0.1:{port}"))[0]["value"]
+        finally:
+            self._run("cluster", "shutdown", *folder)
+
+    def salvage(self, folder, topic, to):
+        return [line["value"] for line in self._run("salvage", folder, topic, *flags(to=to))]
+
+    def check_logger(self, variables):
+        command = [LOGGER, "-id=log", "-raft=127.0.0.1:1", "-join=127.0.0.1:2", "-check-flags"]
+        done = subprocess.run(command, env=os.environ | variables, capture_output=True, text=True, check=False)
+        if done.returncode != 0:
+            raise Refusal("usage", done.stderr)
+
     def dump(self, backup, key, from_):
         records = self._run("dump", backup, *flags(key=key, from_=from_), program=LOGGER)
         return [(record["index"], record["time"]) for record in records]
@@ -144,10 +170,13 @@ class Adapter:
     def accept_clocks(self, confirmed):
         self._run("accept-clocks", *(["-yes"] if confirmed else []))
 
+    def _environment(self) -> dict[str, str]:
+        return os.environ | self._variables
+
     def _run(self, *words: str, text: str = "", program: str = CLIENT) -> Any:
         done = subprocess.run(
             [program, words[0], "-o", "json", *words[1:]] if program == LOGGER else [program, "-o", "json", *words],
-            env=os.environ | self._variables,
+            env=self._environment(),
             input=text,
             capture_output=True,
             encoding="utf-8",

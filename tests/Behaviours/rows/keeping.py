@@ -2,7 +2,32 @@
 
 from urllib.parse import quote
 
-from table import SHARDED, Cell, expect, row
+from clusters import RecordedStore, eventually
+from table import ADMIN, RECORDED, SHARDED, Cell, expect, refused, row
+
+
+@row(only=(RECORDED,))
+def logger_records_every_shard(cell: Cell) -> None:
+    """A Logger has the writes of a shard that has joined after it, without a flag."""
+    keys = [cell.name(f"k{number}") for number in range(3)]
+    # With so many keys, each shard gets some.
+    others = [cell.name(f"k{number}") for number in range(3, 40)]
+    for key in keys:
+        cell.client.set(key, "v")
+    for key in others:
+        cell.other.set(key, "v")
+    store = cell.cluster_as(RecordedStore)
+    eventually("the Logger has all", lambda: sorted(store.recorded_keys(cell.name("k"))) == sorted(keys + others))
+
+
+@row(only=(ADMIN,))
+def logger_does_not_take_the_replicas_limit(cell: Cell) -> None:
+    """A Logger that finds only the variable of the replicas does not start, and names both cures."""
+    with refused("invalid") as refusal:
+        cell.client.check_logger(variables={"CHORUS_KEEP": "64M"})
+    assert "CHORUS_LOGGER_KEEP=all" in refusal.message, refusal.message
+    assert "rename it" in refusal.message, refusal.message
+    cell.client.check_logger(variables={"CHORUS_KEEP": "64M", "CHORUS_LOGGER_KEEP": "all"})
 
 
 @row(SHARDED)

@@ -76,6 +76,12 @@ def read_to(client: Client, scene: Scene, moment: str) -> int:
     return len(client.read(scene.name, to=moment))
 
 
+def consume_from(client: Client, scene: Scene, moment: str) -> int:
+    """A new consumer. It too would wait for ever after the second write."""
+    consumer = f"{scene.name}.consumer"
+    return int(client.consume(scene.name, consumer, count=1, from_=moment)[0]) - 1
+
+
 def trim(client: Client, scene: Scene, moment: str) -> int:
     client.trim(scene.name, before=moment)
     return first_offset(scene)
@@ -91,6 +97,7 @@ def reset(client: Client, scene: Scene, moment: str) -> int:
 
 OF_KEYS: tuple[Use, ...] = (get_at, list_at, history_from, history_to)
 CHANGING: tuple[Use, ...] = (trim, reset)
+WAITING: tuple[Use, ...] = (watch_from, consume_from)
 ALL: tuple[Use, ...] = (*OF_KEYS, read_from, read_to, *CHANGING)
 
 
@@ -118,7 +125,7 @@ def in_an_hour() -> str:
     return text_of(datetime.now(timezone.utc) + timedelta(hours=1))
 
 
-@rule((watch_from,), ADMIN, PREFIX, LAGGING)
+@rule(WAITING, ADMIN, PREFIX, LAGGING)
 @rule(ALL, ADMIN, PREFIX, LOGGER, SHARDED, LAGGING)
 def goes_by_the_clocks(cell: Cell, use: Use) -> None:
     """A time, in any zone, lies between the writes before and after it, also while the log's time is wrong."""
@@ -129,7 +136,7 @@ def goes_by_the_clocks(cell: Cell, use: Use) -> None:
     expect(use(cell.client.in_zone("America/Los_Angeles"), scene, text_of(in_tokyo)), 1)
 
 
-@rule((*ALL, watch_from), PREFIX)
+@rule((*ALL, *WAITING), PREFIX)
 def needs_a_zone(cell: Cell, use: Use) -> None:
     """A time without a zone is refused, and the error spells it with one."""
     scene = set_scene(cell)
@@ -150,7 +157,7 @@ def takes_now_and_ages(cell: Cell, use: Use) -> None:
     assert use(cell.client, set_scene(cell, "recent", margin_seconds=0.2), "100ms") >= 1
 
 
-@rule((watch_from,), PREFIX)
+@rule(WAITING, PREFIX)
 @rule(ALL, PREFIX, LOGGER, SHARDED)
 def refuses_the_future(cell: Cell, use: Use) -> None:
     """A time that has not come is refused, and nothing is removed."""
@@ -170,7 +177,7 @@ def refuses_an_index_ahead(cell: Cell, use: Use) -> None:
     assert "@1896091200" in refusal.message, refusal.message
 
 
-@rule((*ALL, watch_from), LAGGING)
+@rule((*ALL, *WAITING), LAGGING)
 def refuses_a_skipped_time(cell: Cell, use: Use) -> None:
     """A time around which the clocks were set is refused, and the error names times that work."""
     cell.client.needs("checked_moments")
@@ -290,6 +297,36 @@ def restore_needs_a_time_that_its_source_has_reached(cell: Cell) -> None:
     with refused("not_reached") as refusal:
         cell.client.restore(backup, to=now())
     assert cell.client.restore(backup, to=re.findall(r"-to (\d+)", refusal.message)[0]) >= second
+
+
+@row(only=(LAGGING,))
+def boot_takes_moments_as_a_restore_does(cell: Cell) -> None:
+    """A cluster that is started from a backup has the state at the time, which needs a zone and must be reached."""
+    cell.client.needs("boot")
+    scene = set_scene(cell, margin_seconds=1.5)
+    backup = str(cell.cluster.folder / cell.name("backup"))
+    cell.cluster.run("backup", "-out", backup)
+    port, key = cell.cluster_as(LaggingReplica).spare_port, scene.name
+    with refused("invalid"):
+        cell.client.in_zone("Europe/Berlin").boot(backup, to=scene.between.removesuffix("Z"), port=port, key=key)
+    time.sleep(1.5)
+    with refused("not_reached"):
+        cell.client.boot(backup, to=now(), port=port, key=key)
+    expect(cell.client.boot(backup, to=scene.between, port=port, key=key), "1")
+
+
+@row(only=(ADMIN,))
+def salvage_takes_moments_as_a_restore_does(cell: Cell) -> None:
+    """It prints the messages after the time, which needs a zone and must have come."""
+    cell.client.needs("salvage")
+    scene = set_scene(cell)
+    cell.await_logger(scene.name)
+    folder = str(cell.cluster.folder / "data/log")
+    expect(cell.client.salvage(folder, scene.name, to=scene.between), ["2"])
+    with refused("invalid"):
+        cell.client.in_zone("Europe/Berlin").salvage(folder, scene.name, to=scene.between.removesuffix("Z"))
+    with refused("invalid", "not_reached"):
+        cell.client.salvage(folder, scene.name, to=in_an_hour())
 
 
 @row(only=(ADMIN, LAGGING))

@@ -2,7 +2,7 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
-from table import SHARDED, Cell, expect, outcome_of, row
+from table import FAIL_OVER, OUTAGE, SHARDED, Cell, expect, outcome_of, row
 
 
 @row(SHARDED)
@@ -21,7 +21,7 @@ def watch_resumes_at_its_cursor(cell: Cell) -> None:
     expect([(change.key, change.value) for change in first + rest], [(key, "1"), (key, "2"), (key, None), (key, "3")])
 
 
-@row(fail_over=True)
+@row(mishap=FAIL_OVER)
 def watch_outlasts_fail_over(cell: Cell) -> None:
     """A running watch misses no change when the leader changes, and sees none that a new leader discards."""
     prefix, cursor = cell.name("k"), cell.other.watch_position()
@@ -37,3 +37,13 @@ def watch_outlasts_fail_over(cell: Cell) -> None:
         changes = watch.result()
     committed = cell.other.history(prefix)[:20]
     expect([(change.index, change.key) for change in changes], [(change.index, change.key) for change in committed])
+
+
+@row(mishap=OUTAGE)
+def watch_reports_an_outage(cell: Cell) -> None:
+    """A watch whose server has lost the majority says so, instead of staying silent."""
+    cell.client.needs("watch_until_outage")
+    with ThreadPoolExecutor() as pool:
+        report = pool.submit(cell.at_last_voter().watch_until_outage, cell.name("k"))
+        cell.await_outage()
+        assert report.result(), "the watch has ended without a word"

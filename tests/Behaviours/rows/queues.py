@@ -4,13 +4,18 @@ from datetime import datetime, timedelta, timezone
 
 from clusters import eventually
 from operations import text_of, time_of
-from table import SHARDED, Cell, expect, row
+from table import FAIL_OVER, PREFIX, SHARDED, Cell, expect, outcome_of, row
 
 FAR_AHEAD = "2099-01-01T00:00:00Z"
 
 
 def in_seconds(seconds: float) -> str:
     return text_of(datetime.now(timezone.utc) + timedelta(seconds=seconds))
+
+
+def publish_surely(cell: Cell, topic: str, value: str) -> None:
+    name = cell.name(value)
+    eventually("it is published", lambda: outcome_of(cell.other.publish, topic, value, idempotency_key=name) == "ok")
 
 
 @row(SHARDED)
@@ -21,6 +26,21 @@ def job_has_its_effects_once(cell: Cell) -> None:
     cell.client.work(jobs, "workers", count=4, results=results)
     expect(sorted(map(str, cell.other.values(results))), ["a", "b", "flaky"])
     expect(cell.other.values(f"{jobs}.workers.dead" if "{" in jobs else f"{{{jobs}}}.workers.dead"), ["bad"])
+
+
+@row(only=(PREFIX,), mishap=FAIL_OVER)
+def job_outlasts_fail_over(cell: Cell) -> None:
+    """A job has its effects once, even if the leader changes while it is taken or finished."""
+    jobs, results, values = cell.name("jobs"), cell.name("results"), []
+    cell.client.needs("work")
+    for number in cell.across_fail_over():
+        values.append(str(number))
+        publish_surely(cell, jobs, values[-1])
+        outcome_of(cell.client.work, jobs, "workers", count=1, results=results)
+    # Plain HTTP gives a job up when a request fails.
+    if unfinished := set(values) - set(cell.other.values(results)):
+        cell.client.work(jobs, "workers", count=len(unfinished), results=results)
+    expect(sorted(map(str, cell.other.values(results))), sorted(values))
 
 
 @row()

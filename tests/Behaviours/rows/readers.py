@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
 from clusters import eventually
-from table import LOGGER, SHARDED, Cell, expect, now, outcome_of, row, tolerating
+from table import FAIL_OVER, LOGGER, SHARDED, Cell, expect, now, outcome_of, row, tolerating
 
 
 def read_during_transactions(cell: Cell, keys: Sequence[str], read: Callable[[], Sequence[str | None]]) -> None:
@@ -47,7 +47,7 @@ def read_sees_acknowledged_write(cell: Cell) -> None:
     expect((cell.other.get(key), cell.client.get(key)), (None, None))
 
 
-@row(fail_over=True)
+@row(mishap=FAIL_OVER)
 def read_after_fail_over_is_current(cell: Cell) -> None:
     """That also holds while the leader changes."""
     for number in cell.across_fail_over():

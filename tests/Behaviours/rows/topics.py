@@ -1,7 +1,9 @@
 """The promises to publishers and consumers in docs/guarantees.md."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 from operations import Message
-from table import LOGGER, SHARDED, Cell, expect, now, outcome_of, refused, row
+from table import FAIL_OVER, LOGGER, SHARDED, Cell, expect, now, outcome_of, refused, row
 
 
 def contents_of(messages: list[Message]) -> list[tuple[int, int, str | None, str | None]]:
@@ -40,7 +42,7 @@ def key_has_one_partition(cell: Cell) -> None:
     expect(len({(message.key, message.partition) for message in cell.other.read(topic)}), len(keys))
 
 
-@row(fail_over=True)
+@row(mishap=FAIL_OVER)
 def messages_appear_once_and_in_order(cell: Cell) -> None:
     """A producer's messages appear once and in order, even if the leader changes."""
     topic, batches = cell.name("t"), []
@@ -155,6 +157,40 @@ def consumer_continues_at_its_commit(cell: Cell) -> None:
     cell.other.publish(topic, "a", "b", "c", "d")
     expect(cell.client.consume(topic, consumer, count=2), ["a", "b"])
     expect(cell.client.consume(topic, consumer, count=2), ["c", "d"])
+
+
+@row()
+def members_of_a_consumer_miss_no_message(cell: Cell) -> None:
+    """While processes with one name come and go, each message reaches at least one of them."""
+    topic, consumer, values = cell.name("t"), cell.name("billing"), {f"{key}{n}" for key in "abcd" for n in range(3)}
+    cell.client.needs("rebalance")
+    cell.other.create_topic(topic, partitions=4)
+    with ThreadPoolExecutor() as pool:
+        members = [pool.submit(cell.client.consume, topic, consumer, count=count) for count in (2, 4, 6)]
+        for value in sorted(values):
+            cell.other.publish(topic, value, key=value[0])
+        received = {value for member in members for value in member.result()}
+    # A message that two members have got has taken the place of another one.
+    while missing := values - received:
+        received |= set(cell.client.consume(topic, consumer, count=len(missing)))
+    expect(received, values)
+
+
+@row(mishap=FAIL_OVER)
+def commit_has_its_effects_once(cell: Cell) -> None:
+    """What a consumer publishes with its commit appears once and in order, even if the leader changes."""
+    topic, consumer, results = cell.name("t"), cell.name("billing"), cell.name("results")
+    cell.client.needs("consume.results")
+    values = [str(number) for number in range(500)]
+    cell.other.publish(topic, *values)
+    cell.other.create_topic(results)
+    outcomes = [
+        outcome_of(cell.client.consume, topic, consumer, count=1, results=results) for _ in cell.across_fail_over()
+    ]
+    effects = cell.other.values(results)
+    expect(effects, values[: len(effects)])
+    assert 2 <= outcomes.count("ok") <= len(effects) <= len(outcomes), f"{effects} after {outcomes}"
+    expect(cell.client.consume(topic, consumer, count=1), [values[len(effects)]])
 
 
 @row()

@@ -3,12 +3,12 @@
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
-from table import PREFIX, SHARDED, Cell, expect, outcome_of, refused, row
+from table import CERTIFIED, FAIL_OVER, PREFIX, SHARDED, Cell, expect, outcome_of, refused, row
 
 FAR_AHEAD = "2099-01-01T00:00:00Z"
 
 
-@row(fail_over=True)
+@row(mishap=FAIL_OVER)
 def acknowledged_write_survives(cell: Cell) -> None:
     """An acknowledged write survives the loss of the leader, and one that was refused never takes place."""
     outcomes = {}
@@ -22,7 +22,7 @@ def acknowledged_write_survives(cell: Cell) -> None:
             assert (key in stored) == (outcome == "ok"), f"{key} was {outcome}, and the store has {list(stored)}"
 
 
-@row(fail_over=True)
+@row(mishap=FAIL_OVER)
 def retried_write_counts_once(cell: Cell) -> None:
     """A write takes effect once, however often the client retries it."""
     key = cell.name("count")
@@ -105,16 +105,16 @@ def repeated_transaction_changes_nothing(cell: Cell) -> None:
     expect((cell.other.get(key), cell.other.values(topic)), ("later", ["once"]))
 
 
-@row(only=(PREFIX,))
+@row(only=(PREFIX, CERTIFIED))
 def denied_write_does_not_happen(cell: Cell) -> None:
-    """A write that is refused has not taken place."""
+    """A write that is refused has not taken place. A client certificate adds no right to those of the token."""
     key = cell.foreign("k")
     with refused("denied"):
         cell.client.set(key, "v")
     expect(cell.other.get(key), None)
 
 
-@row(only=(PREFIX,))
+@row(only=(PREFIX, CERTIFIED))
 def denied_publish_does_not_happen(cell: Cell) -> None:
     """The same holds for a publish."""
     topic = cell.foreign("t")

@@ -6,7 +6,8 @@ namespace Chorus.Behaviours;
 
 /// <summary>All that an adapter needs to connect.</summary>
 internal sealed record Access(
-    string[] Servers, string[] Kafka, string? Keyring, string? Caller, string? Token, int TimeoutSeconds);
+    string[] Servers, string[] Kafka, string? Keyring, string? Caller, string? Token, string? Certificate,
+    int TimeoutSeconds);
 
 /// <summary>An error of the interface, with the code that the interface has for it.</summary>
 internal sealed record Refusal(string Code, string Message);

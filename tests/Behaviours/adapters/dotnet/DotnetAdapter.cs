@@ -98,6 +98,20 @@ internal sealed class DotnetAdapter
             .ToListAsync();
     }
 
+    public async Task<string?> WatchUntilOutageAsync(string prefix)
+    {
+        var watcher = new KeyValueWatcher(_options with { Timeout = TimeSpan.FromSeconds(5) });
+        try
+        {
+            await watcher.WatchAsync<string>(prefix).FirstAsync();
+            return null;
+        }
+        catch (Exception outage) when (outage is ClientException or ChangesUnavailableException)
+        {
+            return outage.Message;
+        }
+    }
+
     public async Task<ulong> LockAsync(string name, string fencedKey)
     {
         await using HeldLock held = await _store.Lock(name).AcquireAsync();
@@ -127,13 +141,16 @@ internal sealed class DotnetAdapter
 
     public async Task TrimAsync(string topic, string before) => await _store.Topic(topic).TrimAsync(PositionOf(before));
 
-    public async Task<List<string>> ConsumeAsync(string topic, string consumer, int count, bool? withHistory)
+    public async Task<List<string>> ConsumeAsync(
+        string topic, string consumer, int count, bool? withHistory, string? results)
     {
         List<string> values = [];
         var options = new ConsumeOptions { IncludesHistory = withHistory == true };
         await foreach (ConsumedMessage<string> message in _store.Topic(topic).ConsumeAsync<string>(consumer, options))
         {
-            if (await message.CommitAsync() == CommitOutcome.Committed)
+            KeyValueTransaction? effects =
+                results is null ? null : new KeyValueTransaction().Publish(results, message.Value);
+            if (await message.CommitAsync(effects) == CommitOutcome.Committed)
                 values.Add(message.Value);
             if (values.Count == count)
                 break;

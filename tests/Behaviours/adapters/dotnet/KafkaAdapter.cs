@@ -18,6 +18,11 @@ internal sealed class KafkaAdapter
         if (access.Token is not null)
         {
             _config.SecurityProtocol = SecurityProtocol.SaslPlaintext;
+            if (access.Certificate is { } file)
+            {
+                _config.SecurityProtocol = SecurityProtocol.SaslSsl;
+                (_config.SslCaLocation, _config.SslCertificateLocation, _config.SslKeyLocation) = (file, file, file);
+            }
             _config.SaslMechanism = SaslMechanism.Plain;
             _config.SaslUsername = access.Caller;
             _config.SaslPassword = access.Token;
@@ -99,8 +104,10 @@ internal sealed class KafkaAdapter
 
     public Task PurgeAsync(string topic, string before) => TrimAsync(topic, before);
 
-    public List<string?> Consume(string topic, string consumer, int count)
+    public List<string?> Consume(string topic, string consumer, int count, string? results)
     {
+        using IProducer<string?, string>? producer = results is null ? null : NewProducer($"{consumer}.writer");
+        producer?.InitTransactions(Patience);
         using IConsumer<string?, string?> member = NewConsumer(consumer, AutoOffsetReset.Earliest);
         member.Subscribe(topic);
         List<string?> values = [];
@@ -110,7 +117,16 @@ internal sealed class KafkaAdapter
             if (next.IsPartitionEOF)
                 continue;
             values.Add(next.Message.Value);
-            member.Commit(next);
+            if (producer is null)
+            {
+                member.Commit(next);
+                continue;
+            }
+            producer.BeginTransaction();
+            producer.Produce(results, new() { Value = next.Message.Value! });
+            producer.SendOffsetsToTransaction(
+                [new(next.TopicPartition, next.Offset + 1)], member.ConsumerGroupMetadata, Patience);
+            producer.CommitTransaction(Patience);
         }
         member.Close();
         return values;
