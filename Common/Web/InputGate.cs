@@ -1,4 +1,5 @@
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Extensions.Primitives;
 using Microsoft.Net.Http.Headers;
 
@@ -93,7 +94,8 @@ internal static class InputGate
 
     // The caller may have meant the body to limit what is deleted.
     private static Problem? CheckBody(HttpRequest request) =>
-        HttpMethods.IsDelete(request.Method) && request.ContentLength > 0
+        HttpMethods.IsDelete(request.Method)
+        && request.HttpContext.Features.Get<IHttpRequestBodyDetectionFeature>() is { CanHaveBody: true }
             ? Problem.BadRequest(
                 "a DELETE cannot have a body",
                 "Leave it out. For a condition use If-Match or POST /txn, and for a part of a topic its route trim")

@@ -28,11 +28,15 @@ public sealed class InputGateTests(DoorServers servers)
     [InlineData("PUT", "topic/NAME/consumer/c", """{"from": null, "to": "end"}""", "from is null")]
     [InlineData("POST", "topic/NAME/messages?batch", """[{"key": "k", "tombstone": false}]""", "needs a value")]
     [InlineData("POST", "join", """{"id": "n9", "addr": "127.0.0.1:1", "voter": false}""", "only these fields")]
-    public async Task No_part_of_a_body_is_ignored(string method, string path, string body, string cause)
+    [InlineData("DELETE", "topic/NAME", """{"before": 1}""", "cannot have a body", true)]
+    [InlineData("POST", "topic/NAME/consumer/c/retry", """{"offset": null}""", "offset is null")]
+    public async Task No_part_of_a_body_is_ignored(
+        string method, string path, string body, string cause, bool isChunked = false)
     {
         (await servers.Http.PostAsync($"topic/{_name}/messages", new StringContent("kept"))).Dispose();
         using var request = new HttpRequestMessage(new HttpMethod(method), path.Replace("NAME", _name));
         request.Content = new StringContent(body);
+        request.Headers.TransferEncodingChunked = isChunked;
 
         using HttpResponseMessage response = await servers.Http.SendAsync(request);
 

@@ -45,6 +45,7 @@ internal sealed class OperatorRoutes(TopicRequests requests, BodyBudget budget)
     public Task RetryAsync(HttpContext context) => AnswerAsync(context, async admin =>
     {
         JsonFields fields = await ReadAsync(context, "partition", "offset").ConfigureAwait(false);
+        fields.RefuseNull("partition", "offset");
         uint count = await admin.RetryAsync(PartitionOf(fields), OffsetOf(fields)).ConfigureAwait(false);
         return new JsonObject { ["retried"] = count };
     });
