@@ -118,13 +118,18 @@ internal sealed class KeyringCommands
             .Does((parsed, _) =>
             {
                 string path = Path.Combine(_context.Terminal.Folder, parsed.GetRequiredValue(file));
+                RequireItsKeyring(path);
                 if (path.EndsWith(TokenFile.End, StringComparison.Ordinal))
                     return TokenCommand.Change(_context, parsed, _keyring, path, _grant.ReadChange(parsed));
                 KeyFile key = KeyFile.Read(path);
                 CheckName(key.Name);
                 // A trusted file need not be named like its owner, whose own file may hold another key.
                 string own = TrustedPath(key.Name);
-                string target = _keyring.IsTrustedFile(path) ? path : own;
+                string[] copies =
+                    [.. _keyring.TrustedKeys.Where(one => KeyringFolder.ReadIfValid(one)?.PublicKey == key.PublicKey)];
+                string target = _keyring.IsTrustedFile(path) ? path
+                    : copies.Length == 0 || copies.Contains(own) ? own
+                    : copies[0];
                 KeyFile? before = KeyringFolder.ReadIfValid(target);
                 bool isSame = before?.PublicKey == key.PublicKey;
                 GrantChange change = _grant.ReadChange(parsed);
@@ -138,6 +143,9 @@ internal sealed class KeyringCommands
                 if (before?.Grant is null && key.Grant is null && !change.AllKeys)
                     RequireLimitIfRevoked(key, grant);
                 key.Trust(target, grant);
+                // A server takes the grant from any one file with this key.
+                foreach (string copy in copies)
+                    KeyFile.Read(copy).Trust(copy, grant);
                 if (Path.GetFileName(target) == Path.GetFileName(own))
                     KeyringFolder.UpdateReplacedKey(_keyring.Trusted, key.Name, grant);
                 if (GrantChange.DescribeLoss(key.Name, earlier, grant) is { } loss)
@@ -151,6 +159,16 @@ internal sealed class KeyringCommands
                 }
                 return Tell(parsed, $"trusted as {grant}", key);
             });
+    }
+
+    // A new keyring would get the grant, and no server would read it.
+    private void RequireItsKeyring(string path)
+    {
+        DirectoryInfo? folder = new FileInfo(path).Directory;
+        FlagChecks.Require(
+            folder?.Name != Keyring.TrustFolder || Directory.Exists(_keyring.Trusted) || Keyring.IsChosen,
+            $"{Path.GetFileName(path)} belongs to a keyring, but {_keyring.Root} is none",
+            $"Add -keyring {ShellWord.Of(folder?.Parent?.FullName ?? "")}");
     }
 
     // The owner's name comes from inside the file, and many keys are called "client".

@@ -179,6 +179,34 @@ public sealed class KeyringCommandTests : IDisposable
     }
 
     [Fact]
+    public void A_new_grant_reaches_the_copies_of_a_key_that_have_other_names()
+    {
+        Assert.Equal(0, _program.Run("access", "new", "alice", "-role", "client"));
+        string trusted = Path.Combine(Keys, "trusted"), key = Path.Combine(Keys, "app.key");
+        KeyFile.Make("app").WritePublic(key);
+        Grant everything = KeyFile.Read(Path.Combine(trusted, "alice.key")).Grant!;
+        foreach (string name in (string[])["shop.key", "till.key"])
+            KeyFile.Read(key).Trust(Path.Combine(trusted, name), everything);
+
+        Assert.Equal(0, _program.Run("access", "trust", "keys/app.key", "-role", "reader"));
+
+        IEnumerable<KeyFile> files = Directory.GetFiles(trusted, "*.key").Select(KeyFile.Read);
+        Assert.Equal([KeyRole.Reader, KeyRole.Reader], files.Where(one => one.Name == "app").Select(one => one.Role));
+    }
+
+    [Fact]
+    public void A_file_of_another_keyring_begins_no_new_one()
+    {
+        Assert.Equal(0, _program.Run("access", "new", "alice", "-role", "reader"));
+        Directory.Move(Keys, Keys + "2");
+
+        Assert.Equal(2, _program.Run("access", "trust", "keys2/trusted/alice.key", "-role", "writer"));
+
+        Assert.Contains($"-keyring {Keys}2", _program.Error, StringComparison.Ordinal);
+        Assert.False(Directory.Exists(Keys));
+    }
+
+    [Fact]
     public void A_rotation_gives_a_key_without_a_role_none()
     {
         Assert.Equal(0, _program.Run("access", "new", "alice", "-role", "reader"));
