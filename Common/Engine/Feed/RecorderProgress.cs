@@ -39,6 +39,9 @@ internal sealed class RecorderProgress(RecordLog log, LogFollower follower, long
     /// <remarks>A start is no contact, or the followers of a Logger that restarts would call themselves live.</remarks>
     public long ContactAtMicros { get; private set; } = startMicros - IsolationMicros;
 
+    /// <summary>Whether all its contact is with a named upstream replica, which may be cut off itself.</summary>
+    public bool HearsOnlyFollowers { get; private set; }
+
     /// <summary>When it began to look for the cluster.</summary>
     public long StartMicros { get; } = startMicros;
 
@@ -55,6 +58,7 @@ internal sealed class RecorderProgress(RecordLog log, LogFollower follower, long
         if (isFetchingSnapshot || (isWritten && follower.HighestCommit <= _durable))
             DeliveredAtMicros = nowMicros;
         ContactAtMicros = isFetchingSnapshot ? nowMicros : Math.Max(ContactAtMicros, HeardClusterAt(members));
+        HearsOnlyFollowers = follower.Heard.All(source => source.Role == FeedRole.Follower) && !HearsMajority(members);
         if (follower.Followed is { Role: FeedRole.Logger } source)
             TakeOver(source, hasAll: isWritten && source.Commit == _durable, nowMicros);
     }
@@ -75,11 +79,16 @@ internal sealed class RecorderProgress(RecordLog log, LogFollower follower, long
     // tell its contact, because it is a replica.
     private long HeardClusterAt(Configuration members)
     {
-        bool IsVoter(FeedSource source) => members.Voters.Any(voter => voter.Value == source.Who.Id);
-        bool hearsMajority = 2 * follower.Heard.Count(IsVoter) > members.Voters.Count;
+        bool hearsMajority = HearsMajority(members);
         return follower.Heard
-            .Where(source => source.Role == FeedRole.Leader || (hearsMajority && IsVoter(source))
+            .Where(source => source.Role == FeedRole.Leader || (hearsMajority && IsVoter(source, members))
                 || (source.Who.IsPreferred && source.Answer?.ContactAtMicros is null))
             .Select(source => source.HeardMicros).DefaultIfEmpty(long.MinValue).Max();
     }
+
+    private bool HearsMajority(Configuration members) =>
+        2 * follower.Heard.Count(source => IsVoter(source, members)) > members.Voters.Count;
+
+    private static bool IsVoter(FeedSource source, Configuration members) =>
+        members.Voters.Any(voter => voter.Value == source.Who.Id);
 }

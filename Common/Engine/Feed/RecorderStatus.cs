@@ -106,6 +106,7 @@ internal sealed class RecorderStatus(
             Notice = Notice(membership),
             Upstreams = membership.Cycle.Upstreams,
             ContactAgeMicros = nowMicros - _progress.ContactAtMicros,
+            HearsOnlyFollowers = _progress.HearsOnlyFollowers,
             ReceiptAgeMicros = nowMicros - _progress.ReceivedAtMicros,
             IsDiskFull = log.IsDiskFull,
             DiskHangs = log.StalledMicros >= StallMicros && !log.IsDiskFull,

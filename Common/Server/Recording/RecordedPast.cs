@@ -25,7 +25,8 @@ internal sealed class RecordedPast(
     private int _waiting;
 
     // How long ago the Logger was known to have all committed records; null if it is not live.
-    private TimeSpan? Age => following.Newest is { State: "live", ContactAgeMicros: { } ageMicros } report
+    private TimeSpan? Age =>
+        following.Newest is { State: "live", HearsOnlyFollowers: false, ContactAgeMicros: { } ageMicros } report
         && view.Extent?.Limit.Index >= report.Commit
             ? TimeSpan.FromMicroseconds(ageMicros + FollowingView.IntervalMicros)
             : null;

@@ -53,6 +53,17 @@ public sealed class LoggerChainTests : IDisposable
     }
 
     [Fact]
+    public void A_logger_that_hears_only_a_minority_without_a_leader_does_not_claim_to_have_all_writes()
+    {
+        Assert.False(_world.Following.Newest!.HearsOnlyFollowers);
+
+        (_replica.IsUp, _upstream.IsUp, _other.IsUp) = (false, false, true);
+        _world.Pass(10 * Second);
+
+        Assert.True(_world.Following.Newest!.HearsOnlyFollowers);
+    }
+
+    [Fact]
     public void A_logger_waits_without_a_complaint_while_a_long_record_reaches_its_upstream()
     {
         _upstream.Following!.ReceiptAgeMicros = 0;

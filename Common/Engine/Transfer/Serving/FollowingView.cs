@@ -41,6 +41,9 @@ internal sealed record FollowingReport
     /// <summary>The time since it last got records or heard its cluster; null while it has no recorder.</summary>
     internal long? ContactAgeMicros { get; init; }
 
+    /// <summary>Whether that contact says nothing about writes which a majority has acknowledged since.</summary>
+    internal bool HearsOnlyFollowers { get; init; }
+
     /// <summary>The time since it last got a part of a record; null if it has not.</summary>
     internal long? ReceiptAgeMicros { get; init; }
 
