@@ -1,7 +1,6 @@
-import { isOutage } from "./errors.js";
+import { ChorusError, isOutage } from "./errors.js";
 import { nowMs, nowWithSleepMs } from "./wait.js";
 
-/** @import { ChorusError } from "./errors.js" */
 /** @import { Request } from "./servers.js" */
 
 // The cluster recognizes a repeat for ten minutes. Half of that is left for a copy that is under way.
@@ -40,7 +39,9 @@ export class Retries {
     copy.#sentAt = this.#sentAt;
     // A refusal of the batch says nothing about this call.
     if (!isOutage(this.lastError)) return copy;
-    copy.lastError = this.lastError;
+    // Each call gives its error a `maybeApplied` of its own.
+    const error = /** @type {ChorusError} */ (this.lastError);
+    copy.lastError = Object.assign(new ChorusError(error.problem), { maybeApplied: error.maybeApplied });
     copy.failures = this.failures;
     copy.tried = new Set(this.tried);
     return copy;
