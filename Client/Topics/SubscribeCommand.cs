@@ -107,7 +107,7 @@ internal sealed class SubscribeCommand(CommandContext context)
         Moment? to = parsed.GetValue(_to);
         bool hasOtherStart = parsed.GetValue(_last) is not null || parsed.GetValue(_consumer) is not null;
         if (to is not null && (hasOtherStart || parsed.GetValue(_from) == TopicPosition.End))
-            throw ChorusException.Usage("-to cannot be used with -last, -consumer or -from end");
+            throw ChorusException.Usage("-to cannot be used with -last, -consumer, -from end or -from now");
         Moment.CheckOrder(parsed.GetValue(_from)?.Since, to);
         KeyFilter? filter = FilterOf(parsed);
         TopicClient[] all = [.. parsed.GetRequiredValue(_topics).Distinct().Select(topics.Topic)];

@@ -4,6 +4,7 @@ using System.Text.Json;
 using Chorus.Common.Backup;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
+using Chorus.Common.Past;
 using Chorus.Common.Protocol;
 using Chorus.Common.Snapshots;
 using Chorus.Raft;
@@ -118,12 +119,14 @@ internal sealed class FolderVerdict(LogFolder folder)
     {
         if (state.Obstacle is { } obstacle)
             return $"cannot be restored: {obstacle}";
-        string time = state.Last.TimeMicros > 0 ? $", {ToolText.Time(state.Last.TimeMicros)}" : "";
+        string time = state.Last.TimeMicros > 0 ? $", {TimeOf(state)}" : "";
         string text = $"can be restored up to index {state.Last.Index}{time}";
         if (state.Shortfall is { } shortfall)
             return $"{text}. {shortfall}, so later writes are missing, and restore needs -to {state.Last.Index}";
         return RecordArchive.IsEarlierRecord(folder.Location) ? $"{text}. A gap follows" : text;
     }
+
+    private string TimeOf(RestorableState state) => ToolText.Time(FolderMoments.ClocksAt(folder, state.Last));
 
     private void Write(Utf8JsonWriter json, RestorableState state)
     {
@@ -136,6 +139,6 @@ internal sealed class FolderVerdict(LogFolder folder)
         }
         json.WriteNumber("restorable_index", state.Last.Index.Value);
         if (state.Last.TimeMicros > 0)
-            json.WriteString("restorable_time", ToolText.Time(state.Last.TimeMicros));
+            json.WriteString("restorable_time", TimeOf(state));
     }
 }

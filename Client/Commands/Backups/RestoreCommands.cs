@@ -194,6 +194,7 @@ internal sealed class RestoreCommands(CommandContext context)
         logger?.ListMessages();
         ReplayedState state =
             StateReplay.Run(source, end.Index, withUncommitted: isForced, parsed.GetValue(_custom), stop);
+        state = state with { ClocksMicros = FolderMoments.ClocksAt(state.Source, state.Last) };
         // A backup or a bucket of a release before 0.12.0 does not say whether its cluster was encrypted.
         if (Keyring.IsChosen)
             state = state with { UsesKeys = true };
@@ -297,13 +298,13 @@ internal sealed class RestoreCommands(CommandContext context)
 
     // The first record of a cluster has no time.
     private static string? TimeOf(ReplayedState state) =>
-        state.Last.TimeMicros > 0 ? TimeOf(state.Last.TimeMicros) : null;
+        state.ClocksMicros > 0 ? TimeOf(state.ClocksMicros) : null;
 
     private static string TimeLine(ReplayedState state)
     {
         if (TimeOf(state) is not { } time)
             return "time of the state: the founding of its cluster";
-        var age = TimeSpan.FromMicroseconds(state.RestoredAtMicros - state.Last.TimeMicros);
+        var age = TimeSpan.FromMicroseconds(state.RestoredAtMicros - state.ClocksMicros);
         return $"time of the state: {time}" + (age < TimeSpan.Zero ? "" : $", {TopicViews.RoughAge(age)} ago");
     }
 

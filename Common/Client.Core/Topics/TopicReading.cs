@@ -101,8 +101,12 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
         ulong end = topic.Partitions[partition].End;
         ulong offset = (ulong?)(from.Offsets?.ElementAtOrDefault(partition) ?? from.Offset)
             ?? (from.IsBeginning || WasMissing ? 0 : end);
-        return offset <= end ? offset : throw new TopicException(
-            TopicError.WrongOffset, $"partition {partition} of topic {name} ends at offset {end}, before {offset}");
+        if (offset <= end)
+            return offset;
+        string hint = Moment.UnixTimeHint(offset) is { } cure ? $". {cure}" : "";
+        throw new TopicException(
+            TopicError.WrongOffset,
+            $"partition {partition} of topic {name} ends at offset {end}, before {offset}{hint}");
     }
 
     /// <summary>

@@ -20,7 +20,7 @@ internal static class CustomRestore
     /// <param name="state">What to copy.</param>
     public static void Write(NodeDirectory target, Configuration members, ReplayedState state)
     {
-        LogFolder source = state.CustomSource!;
+        LogFolder source = state.Source;
         RecordHeader? start =
             state.Snapshot == LogIndex.Zero ? null : CopySnapshot(source.Storage, state.Snapshot, target, members);
         using var log = new RecordLogFile(target.Storage.Location, target.Storage, target.ClusterId, start);

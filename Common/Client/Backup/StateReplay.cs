@@ -118,12 +118,13 @@ internal sealed class StateReplay
             Store = _store,
             Sessions = state.Sessions,
             Last = last,
+            Source = _folder,
             Snapshot = snapshot?.Index ?? LogIndex.Zero,
             Records = records,
             LeftOut = extent.Limit.Index > last.Index ? extent.Limit.Index - last.Index : 0,
             Notes = _notes,
             Warning = _warning,
-            CustomSource = _isCustom ? _folder : null,
+            IsCustom = _isCustom,
             Messages = new ReplayedMessages(
                 _folder.Storage, _store.Topics, extents,
                 sink => new StateReplay(_folder, _until, _withUncommitted, _stop).Run(sink), _stop),
@@ -261,6 +262,9 @@ internal sealed record ReplayedState
     /// <summary>The last record whose effect is in the state.</summary>
     public required RecordHeader Last { get; init; }
 
+    /// <summary>The time of that record by the clocks; 0 unless the caller has looked it up.</summary>
+    public long ClocksMicros { get; init; }
+
     /// <summary>Index of the snapshot that it began with; 0: with the first record.</summary>
     public required LogIndex Snapshot { get; init; }
 
@@ -273,13 +277,12 @@ internal sealed record ReplayedState
     /// <summary>Sentences about what was passed over.</summary>
     public required IReadOnlyList<string> Notes { get; init; }
 
-    /// <summary>
-    /// The folder, if it is of a custom state machine. It was then only verified, and <see cref="Store"/> is empty.
-    /// </summary>
-    internal LogFolder? CustomSource { get; init; }
+    /// <summary>The folder that it was made of.</summary>
+    internal required LogFolder Source { get; init; }
 
-    /// <summary>Whether it is of a custom state machine.</summary>
-    internal bool IsCustom => CustomSource is not null;
+    /// <summary>Whether it is of a custom state machine. It was then only verified, and <see cref="Store"/> is empty.
+    /// </summary>
+    internal bool IsCustom { get; init; }
 
     /// <summary>The wall clock when the replay ended.</summary>
     internal long RestoredAtMicros { get; } = new SystemClock().UnixMicros;

@@ -37,6 +37,14 @@ internal static class FolderMoments
         }
     }
 
+    /// <summary>The time of a record by the clocks, as commands take it; without notes, that of the log.</summary>
+    public static long ClocksAt(LogFolder folder, in RecordHeader record)
+    {
+        bool isInLog = record.Index >= folder.Extent.First && record.Index <= folder.Extent.Limit.Index;
+        PlacedNote? note = isInLog && record.TimeMicros > 0 ? NoteAt(folder, record.Index) : null;
+        return record.TimeMicros + ClockTimeline.AheadAt(note, record.TimeMicros);
+    }
+
     /// <summary>The last index of the state at a moment.</summary>
     /// <param name="folder">The log.</param>
     /// <param name="moment">An index is returned as it is.</param>

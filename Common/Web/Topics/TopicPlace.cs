@@ -114,8 +114,8 @@ internal sealed record TopicPlace
             {
                 throw new ProblemException(Problem.BadRequest(
                     $"partition {number} of topic {name} ends at offset {range.End}, before {found.Offsets[i]}",
-                    Offset >= 1_000_000_000 ? $"If that is a Unix time, write @{Offset}"
-                    : count > 1 ? "Each partition has its own offsets: name one, or use a cursor" : ""));
+                    Moment.UnixTimeHint(found.Offsets[i])
+                        ?? (count > 1 ? "Each partition has its own offsets: name one, or use a cursor" : "")));
             }
         }
     }
