@@ -3,6 +3,7 @@
 import http.client
 import json
 import os
+import re
 import socket
 import ssl
 import subprocess
@@ -357,14 +358,14 @@ class RecordedStore(ShardedStore):
 
     def __init__(self, folder: Path, offset: int) -> None:
         super().__init__(folder, offset)
+        # For the second shard it takes the next ports too.
         self.logger = Server("log", offset + 2)
-        self._second_recorder = Server("log-2", offset + 3)
 
-    def recorded_keys(self, prefix: str) -> list[str]:
+    def recorded_keys(self, prefix: str) -> set[str]:
         """The keys whose writes the Logger has, in either shard."""
-        assert self.logger
-        pages = (one.get(f"/history?prefix={prefix}") for one in (self.logger, self._second_recorder))
-        return [change["key"] for page in pages if page for change in page["changes"]]
+        commands = ([PROGRAMS / "Logger", "dump", one, "-key", prefix] for one in self.folder.glob("data/log*"))
+        dumps = (subprocess.run(command, capture_output=True, text=True, check=False).stdout for command in commands)
+        return {key for dump in dumps for key in re.findall(rf"{re.escape(prefix)}\w+", dump)}
 
     def _add_second_shard(self) -> None:
         assert self.logger

@@ -268,6 +268,12 @@ FAULTS = [
         "With such a key, a watch cannot show that it has missed no change in a fail-over.",
         settings=("prefix",),
     ),
+    Fault(
+        "watch_reports_an_outage",
+        (DOTNET,),
+        "With such a key, a watch does not end at an outage, and may not notice it.",
+        settings=("prefix",),
+    ),
 ]
 
 

@@ -152,7 +152,12 @@ class Adapter:
             self._run("cluster", "shutdown", *folder)
 
     def salvage(self, folder, topic, to):
-        return [line["value"] for line in self._run("salvage", folder, topic, *flags(to=to))]
+        # It prints nothing but JSON, and so has no flag for that.
+        command = [CLIENT, "salvage", folder, topic, *flags(to=to)]
+        done = subprocess.run(command, env=self._environment(), capture_output=True, text=True, check=False)
+        if done.returncode != 0:
+            raise Refusal("usage" if done.returncode == 2 else "failed", done.stderr)
+        return [json.loads(line)["value"] for line in done.stdout.splitlines()]
 
     def check_logger(self, variables):
         command = [LOGGER, "-id=log", "-raft=127.0.0.1:1", "-join=127.0.0.1:2", "-check-flags"]

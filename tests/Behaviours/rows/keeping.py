@@ -17,7 +17,7 @@ def logger_records_every_shard(cell: Cell) -> None:
     for key in others:
         cell.other.set(key, "v")
     store = cell.cluster_as(RecordedStore)
-    eventually("the Logger has all", lambda: sorted(store.recorded_keys(cell.name("k"))) == sorted(keys + others))
+    eventually("the Logger has all", lambda: store.recorded_keys(cell.name("k")) == {*keys, *others})
 
 
 @row(only=(ADMIN,))

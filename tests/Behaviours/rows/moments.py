@@ -1,5 +1,6 @@
 """The rules of "Moments" in docs/past.md. Each is a row for every call that takes a moment."""
 
+import json
 import re
 import time
 from collections.abc import Callable
@@ -177,6 +178,17 @@ def refuses_an_index_ahead(cell: Cell, use: Use) -> None:
     assert "@1896091200" in refusal.message, refusal.message
 
 
+@rule((read_from, trim), PREFIX)
+def refuses_an_offset_ahead(cell: Cell, use: Use) -> None:
+    """Nor is it an offset of a topic."""
+    cell.client.needs("checked_moments")
+    scene = set_scene(cell)
+    with refused("invalid", "wrong_offset") as refusal:
+        use(cell.client, scene, "1896091200")
+    assert "@1896091200" in refusal.message, refusal.message
+    expect(first_offset(scene), 0)
+
+
 @rule((*ALL, *WAITING), LAGGING)
 def refuses_a_skipped_time(cell: Cell, use: Use) -> None:
     """A time around which the clocks were set is refused, and the error names times that work."""
@@ -310,14 +322,15 @@ def boot_takes_moments_as_a_restore_does(cell: Cell) -> None:
     with refused("invalid"):
         cell.client.in_zone("Europe/Berlin").boot(backup, to=scene.between.removesuffix("Z"), port=port, key=key)
     time.sleep(1.5)
-    with refused("not_reached"):
+    with refused("restore_failed") as refusal:
         cell.client.boot(backup, to=now(), port=port, key=key)
+    assert "is known to be complete only up to" in refusal.message, refusal.message
     expect(cell.client.boot(backup, to=scene.between, port=port, key=key), "1")
 
 
 @row(only=(ADMIN,))
 def salvage_takes_moments_as_a_restore_does(cell: Cell) -> None:
-    """It prints the messages after the time, which needs a zone and must have come."""
+    """It prints the messages after the time, which needs a zone and must be reached."""
     cell.client.needs("salvage")
     scene = set_scene(cell)
     cell.await_logger(scene.name)
@@ -325,8 +338,9 @@ def salvage_takes_moments_as_a_restore_does(cell: Cell) -> None:
     expect(cell.client.salvage(folder, scene.name, to=scene.between), ["2"])
     with refused("invalid"):
         cell.client.in_zone("Europe/Berlin").salvage(folder, scene.name, to=scene.between.removesuffix("Z"))
-    with refused("invalid", "not_reached"):
+    with refused("failed") as refusal:
         cell.client.salvage(folder, scene.name, to=in_an_hour())
+    assert "is known to be complete only up to" in refusal.message, refusal.message
 
 
 @row(only=(ADMIN, LAGGING))
@@ -340,6 +354,8 @@ def dump_prints_times_that_commands_take(cell: Cell) -> None:
     index, printed = cell.client.dump(backup, key=scene.name, from_=scene.between)[0]
     expect(index, second)
     assert first <= cell.client.restore(backup, to=printed) < second
+    flags = ["-dry-run", "-o=json", f"-to={index}", "-id=new", f"-data={backup}.node"]
+    expect(json.loads(cell.cluster.run("restore", backup, *flags))["time"][:19], printed[:19])
     with refused("invalid"):
         cell.client.in_zone("Europe/Berlin").dump(backup, key=scene.name, from_=scene.between.removesuffix("Z"))
 

@@ -176,21 +176,20 @@ def members_of_a_consumer_miss_no_message(cell: Cell) -> None:
     expect(received, values)
 
 
-@row(mishap=FAIL_OVER)
+# Not over a fail-over, after which librdkafka may wait for ever to add offsets to a transaction (its issue 5511).
+@row()
 def commit_has_its_effects_once(cell: Cell) -> None:
-    """What a consumer publishes with its commit appears once and in order, even if the leader changes."""
+    """What a consumer publishes with its commit appears once. If that is refused, nothing is committed."""
     topic, consumer, results = cell.name("t"), cell.name("billing"), cell.name("results")
+    refusing = cell.name("compacted")
     cell.client.needs("consume.results")
-    values = [str(number) for number in range(500)]
-    cell.other.publish(topic, *values)
-    cell.other.create_topic(results)
-    outcomes = [
-        outcome_of(cell.client.consume, topic, consumer, count=1, results=results) for _ in cell.across_fail_over()
-    ]
-    effects = cell.other.values(results)
-    expect(effects, values[: len(effects)])
-    assert 2 <= outcomes.count("ok") <= len(effects) <= len(outcomes), f"{effects} after {outcomes}"
-    expect(cell.client.consume(topic, consumer, count=1), [values[len(effects)]])
+    cell.other.publish(topic, "a", "b", "c")
+    cell.other.create_topic(refusing, compact=True)
+    cell.client.consume(topic, consumer, count=1, results=results)
+    with refused("no_key"):
+        cell.client.consume(topic, consumer, count=1, results=refusing)
+    cell.client.consume(topic, consumer, count=2, results=results)
+    expect(cell.other.values(results), ["a", "b", "c"])
 
 
 @row()

@@ -101,9 +101,14 @@ internal sealed class DotnetAdapter
     public async Task<string?> WatchUntilOutageAsync(string prefix)
     {
         var watcher = new KeyValueWatcher(_options with { Timeout = TimeSpan.FromSeconds(5) });
+        using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(60));
         try
         {
-            await watcher.WatchAsync<string>(prefix).FirstAsync();
+            await watcher.WatchAsync<string>(prefix).FirstAsync(patience.Token);
+            return null;
+        }
+        catch (OperationCanceledException)
+        {
             return null;
         }
         catch (Exception outage) when (outage is ClientException or ChangesUnavailableException)

@@ -104,31 +104,37 @@ internal sealed class KafkaAdapter
 
     public Task PurgeAsync(string topic, string before) => TrimAsync(topic, before);
 
-    public List<string?> Consume(string topic, string consumer, int count, string? results)
+    public async Task<List<string?>> ConsumeAsync(string topic, string consumer, int count, string? results)
     {
         using IProducer<string?, string>? producer = results is null ? null : NewProducer($"{consumer}.writer");
         producer?.InitTransactions(Patience);
         using IConsumer<string?, string?> member = NewConsumer(consumer, AutoOffsetReset.Earliest);
         member.Subscribe(topic);
         List<string?> values = [];
-        while (values.Count < count)
+        try
         {
-            ConsumeResult<string?, string?> next = Next(member);
-            if (next.IsPartitionEOF)
-                continue;
-            values.Add(next.Message.Value);
-            if (producer is null)
+            while (values.Count < count)
             {
-                member.Commit(next);
-                continue;
+                ConsumeResult<string?, string?> next = Next(member);
+                if (next.IsPartitionEOF)
+                    continue;
+                values.Add(next.Message.Value);
+                if (producer is null)
+                {
+                    member.Commit(next);
+                    continue;
+                }
+                producer.BeginTransaction();
+                await producer.ProduceAsync(results, new() { Value = next.Message.Value! });
+                producer.SendOffsetsToTransaction(
+                    [new(next.TopicPartition, next.Offset + 1)], member.ConsumerGroupMetadata, Patience);
+                producer.CommitTransaction(Patience);
             }
-            producer.BeginTransaction();
-            producer.Produce(results, new() { Value = next.Message.Value! });
-            producer.SendOffsetsToTransaction(
-                [new(next.TopicPartition, next.Offset + 1)], member.ConsumerGroupMetadata, Patience);
-            producer.CommitTransaction(Patience);
         }
-        member.Close();
+        finally
+        {
+            member.Close();
+        }
         return values;
     }
 
