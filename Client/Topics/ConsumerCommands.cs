@@ -20,7 +20,7 @@ internal sealed class ConsumerCommands(CommandContext context)
         return new("consumer", "Shows, changes and pauses consumers; lists, retries, gives up and replays their jobs.")
         {
             List().AlsoCalled("ls", "show", "describe"), Set(), Reset(), Delete(), jobs.Pause(), jobs.Resume(),
-            jobs.List(), jobs.Retry(), jobs.GiveUp(), jobs.Replay(), jobs.Discard(),
+            jobs.List(), jobs.Retry(), jobs.GiveUp(), jobs.Replay(), jobs.Discard(), jobs.Purge(),
         };
     }
 
@@ -56,6 +56,10 @@ internal sealed class ConsumerCommands(CommandContext context)
             .WithoutVariable();
         FlagOption<bool> noFifo = Flag.Switch("no-fifo", "let a FIFO queue run its jobs in any order again")
             .WithoutVariable();
+        FlagOption<int?> jobsPerKey = Flag.Value<int?>(
+            "jobs-per-key", "N", "let a queue with order by key run so many jobs of a key at once, in no order; 1 "
+                + "restores the order",
+            text => Flag.ParseInteger("jobs-per-key", text, 1, JobRules.CountMax), null, null).WithoutVariable();
         (FlagOption<bool> Flag, Kind Kind)[] kinds =
         [
             (shared, Kind.Share), (ordered, Kind.Unshare), (byKey, Kind.ShareByKey), (notByKey, Kind.EndByKey),
@@ -68,26 +72,36 @@ internal sealed class ConsumerCommands(CommandContext context)
             _topic, _name,
         }
             .Does(
-                context, [.. kinds.Select(one => one.Flag)],
+                context, [.. kinds.Select(one => one.Flag), jobsPerKey],
                 [
                     new("Client consumer set jobs mail -shared", "from now on the topic keeps its unfinished jobs"),
                     new("Client consumer set payments ledger -order-by-key", "the jobs of each key run in order"),
+                    new("Client consumer set events deliver -jobs-per-key 4", "each key is a tenant"),
                 ],
                 async (parsed, topics) =>
                 {
-                    Kind kind = KindToSet(kinds.Where(one => parsed.GetValue(one.Flag)).Select(one => one.Kind));
+                    Kind[] named = [.. kinds.Where(one => parsed.GetValue(one.Flag)).Select(one => one.Kind)];
+                    int? count = parsed.GetValue(jobsPerKey);
+                    Kind kind = named is [] && count is not null ? Kind.ShareByKey : KindToSet(named);
+                    if (count is not null && kind != Kind.ShareByKey)
+                        throw ChorusException.Usage("-jobs-per-key needs order by key", "Pass -order-by-key with it");
                     var share = new TopicStep
                     {
                         Kind = kind,
                         Topic = topics.Topic(parsed.GetRequiredValue(_topic)).Name,
                         Consumer = NameOf(parsed),
-                        Converts = true,
+                        Converts = named.Length > 0,
                     };
                     bool isNew = await topics.FindConsumerAsync(share.Topic, share.Consumer).ConfigureAwait(false)
                         is null;
                     if (isNew && kind.IsShare())
                         await topics.NoteOmittedJobsAsync(share.Topic, share.Consumer).ConfigureAwait(false);
                     await topics.Cluster.Topics.ApplyAsync(share, topics.Stop).ConfigureAwait(false);
+                    if (count is not null)
+                    {
+                        var limit = new TopicStep(share) { Kind = Kind.SetJobsPerKey, Count = (uint)count };
+                        await topics.Cluster.Topics.ApplyAsync(limit, topics.Stop).ConfigureAwait(false);
+                    }
                     if (isNew)
                         topics.NoteNewConsumer(share.Topic, share.Consumer);
                     return await topics.ListConsumersAsync(share.Topic, share.Consumer).ConfigureAwait(false);
@@ -140,7 +154,7 @@ internal sealed class ConsumerCommands(CommandContext context)
             });
 
     // -shared may accompany the flags of an order, which imply it.
-    private static Kind KindToSet(IEnumerable<Kind> named) => named.ToArray() switch
+    private static Kind KindToSet(Kind[] named) => named switch
     {
         [var only] => only,
         [Kind.Share, not Kind.Unshare and var order] => order,

@@ -5,6 +5,7 @@ using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
+using Google.Protobuf;
 
 namespace Chorus.Client.Topics;
 
@@ -20,14 +21,34 @@ internal sealed class JobCommands(CommandContext context)
     private readonly FlagOption<string?> _deadLetters =
         TopicFlag("dead-letters", "the topic of the letters (default: a work queue's own, or {TOPIC}.NAME.dead)");
 
+    private readonly FlagOption<string?> _key = KeyFlag("only the jobs of this key, in a queue with order by key");
+
     public Command Pause() =>
         Named("pause", "Hands out no more messages of a consumer. Those that are running may finish.").Does(
-            context, [], [new("Client consumer pause jobs mail", "while the mail server is down")],
+            context, [_key, context.Hex],
+            [
+                new("Client consumer pause jobs mail", "while the mail server is down"),
+                new("Client consumer pause payments ledger -key ann", "the other keys go on"),
+            ],
             (parsed, topics) => PauseAsync(parsed, topics, pauses: true));
 
     public Command Resume() => Named("resume", "Lets a paused consumer go on.").Does(
-        context, [], [new("Client consumer resume jobs mail", "its workers need no restart")],
+        context, [_key, context.Hex], [new("Client consumer resume jobs mail", "its workers need no restart")],
         (parsed, topics) => PauseAsync(parsed, topics, pauses: false));
+
+    public Command Purge()
+    {
+        FlagOption<string?> key = KeyFlag("the key whose jobs are purged").AsRequired();
+        FlagOption<bool> discard =
+            Flag.Switch("discard", "drop the jobs without dead letters; this cannot be undone").WithoutVariable();
+        const string Description = "Makes dead letters of all unfinished jobs of one key, even of running ones, in a "
+            + "queue with order by key. If it is interrupted, the key stays paused until you repeat it or resume the "
+            + "key.";
+        return Named("purge", Description).Does(
+            context, [key, discard, _deadLetters, context.Hex],
+            [new("Client consumer purge payments ledger -key ann", "replay can run them later")],
+            (parsed, topics) => PurgeAsync(parsed, topics, parsed.GetValue(key)!, parsed.GetValue(discard)));
+    }
 
     public Command List()
     {
@@ -135,6 +156,12 @@ internal sealed class JobCommands(CommandContext context)
     private static FlagOption<string?> TopicFlag(string name, string help) =>
         Flag.Value<string?>(name, "TOPIC", help, text => TopicWords.Name("topic", text), null, null).WithoutVariable();
 
+    private static FlagOption<string?> KeyFlag(string help) =>
+        Flag.Value<string?>("key", "KEY", help, text => text, null, null).WithoutVariable();
+
+    private static ByteString BytesOf(TopicOperations topics, string key) =>
+        ByteString.CopyFrom(topics.Text.Read(key, "key"));
+
     private static FlagOption<ulong?> JobFlag(string help) => Flag.Value<ulong?>(
         "job", "OFFSET", help, text => (ulong)Flag.ParseNumber("-job", text, 0, long.MaxValue), null, null)
         .WithoutVariable();
@@ -174,8 +201,33 @@ internal sealed class JobCommands(CommandContext context)
 
     private async Task<int> PauseAsync(ParseResult parsed, TopicOperations topics, bool pauses)
     {
-        await AdminOf(parsed, topics).PauseAsync(pauses).ConfigureAwait(false);
+        ConsumerAdmin admin = AdminOf(parsed, topics);
+        if (parsed.GetValue(_key) is { } key)
+            await admin.PauseKeyAsync(BytesOf(topics, key), pauses).ConfigureAwait(false);
+        else
+            await admin.PauseAsync(pauses).ConfigureAwait(false);
         return Tell(parsed, topics, "OK", "paused", pauses);
+    }
+
+    private async Task<int> PurgeAsync(ParseResult parsed, TopicOperations topics, string key, bool discards)
+    {
+        string letters = await DeadLettersOfAsync(parsed, topics).ConfigureAwait(false);
+        KeyPurge purge =
+            await AdminOf(parsed, topics).PlanPurgeAsync(BytesOf(topics, key), letters).ConfigureAwait(false);
+        try
+        {
+            await purge.RunAsync(discards).ConfigureAwait(false);
+        }
+        catch (Exception) when (purge.Count > 0)
+        {
+            topics.Warn($"note: {Summary()}; the key stays paused until you repeat the command, or resume the key");
+            throw;
+        }
+        return Tell(parsed, topics, Summary(), "purged", purge.Count);
+
+        string Summary() => discards
+            ? $"discarded {Plural.Grouped(purge.Count, "job")}"
+            : $"moved {Plural.Grouped(purge.Count, "job")} to {letters}";
     }
 
     private async Task<int> ListAsync(ParseResult parsed, TopicOperations topics, string? state, int limit)

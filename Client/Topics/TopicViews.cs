@@ -136,6 +136,7 @@ internal static class TopicViews
     private static string OwnerOf(ConsumerDescription consumer) => consumer switch
     {
         { Jobs.Fifo: not null } => "fifo",
+        { Jobs.ByKey.JobsPerKey: > 1 } => $"{consumer.Jobs.ByKey.JobsPerKey} per key",
         { Jobs.ByKey: not null } => "by key",
         { Jobs: not null } => "shared",
         { Members: > 0 } => "kafka",
@@ -155,7 +156,30 @@ internal static class TopicViews
                 consumer.Lag == 0 ? "-" : RoughAge(jobs.AgeOfOldest(DateTimeOffset.UtcNow)));
         }
         string held = HeldUp(consumers.Select(one => (one.Topic.Name, one.Consumer.Name, one.Consumer.Jobs)));
-        return held.Length == 0 ? table.ToString() : $"{table}\n\n{held}";
+        string[] parts = [table.ToString(), held, Backlogs(consumers)];
+        return string.Join("\n\n", parts.Where(part => part.Length > 0));
+    }
+
+    // The keys with the longest backlogs, and those that are paused; empty if there are none.
+    private static string Backlogs((TopicDescription Topic, ConsumerDescription Consumer)[] consumers)
+    {
+        TextTable table = new("TOPIC", "CONSUMER", "KEY", "JOBS", "STATE");
+        bool hasRows = false;
+        long unlisted = 0;
+        foreach ((TopicDescription topic, ConsumerDescription consumer) in consumers)
+        {
+            if (consumer.Jobs?.ByKey is not { } keys)
+                continue;
+            foreach (KeyBacklog key in keys.Longest.Where(one => !one.Paused).Concat(keys.Paused))
+            {
+                string name = key.Key.Length > 0 ? key.Key : "-";
+                table.Add(topic.Name, consumer.Name, name, Units.Count(key.Jobs), key.Paused ? "paused" : "active");
+                hasRows = true;
+            }
+            unlisted += keys.PausedKeys - keys.Paused.Count;
+        }
+        string more = unlisted > 0 ? $"\nand {Plural.Grouped(unlisted, "more paused key")}" : "";
+        return hasRows ? $"{table}{more}" : "";
     }
 
     /// <summary>The partitions and the keys of queues that a job holds up; empty if there are none.</summary>

@@ -126,6 +126,34 @@ internal sealed class CommandHandler(
         };
     }
 
+    private static List<string> ReadLines(JobFiles files)
+    {
+        using Stream file = files.OpenEffects();
+        if (file.Length == 0)
+            return [];
+        if (file.Length > EffectsBytesMax)
+            throw new IOException($"the file has more than {EffectsBytesMax >> 20} MiB");
+        using var input = new ByteLineReader(file);
+        List<string> lines = [];
+        while (input.ReadLine() is { } line)
+            lines.Add(line);
+        return lines;
+    }
+
+    // It is a line among the effects because an older Client refuses that. It would ignore a file or a variable of its
+    // own, and acknowledge the job undone.
+    private static TimeSpan? FindPostponement(List<string> lines)
+    {
+        string[]? words = lines.Select(line => line.Split([' ', '\t'], 2, StringSplitOptions.RemoveEmptyEntries))
+            .FirstOrDefault(parts => parts is ["postpone", ..]);
+        if (words is null)
+            return null;
+        double? seconds = words is [_, var text] ? TimeText.Seconds(text.Trim()) : null;
+        return seconds is >= 0 and <= JobRules.DelayMsMax / 1_000.0
+            ? TimeSpan.FromSeconds(seconds.Value)
+            : throw ChorusException.Usage("postpone needs a delay of up to seven days", "Write it as in: postpone 30s");
+    }
+
     // Throws if the worker stops. A command that has failed at once has hardly been ended by that, and waits less.
     private Task AwaitSignalAsync(int code, TimeSpan runTime) =>
         Task.Delay(code > SignalCodeBase ? SignalPatience : RetrySchedule.Min(runTime, SignalPatience), topics.Stop);
@@ -143,7 +171,10 @@ internal sealed class CommandHandler(
     {
         try
         {
-            CommitEffects effects = ReadEffects(files);
+            List<string> lines = ReadLines(files);
+            if (FindPostponement(lines) is { } delay)
+                return FailedAttempt.Of("the command has postponed its job") with { Postponement = delay };
+            CommitEffects effects = ParseEffects(lines);
             if (effects.IsEmpty)
             {
                 job.Acknowledge();
@@ -164,17 +195,8 @@ internal sealed class CommandHandler(
         }
     }
 
-    private CommitEffects ReadEffects(JobFiles files)
+    private CommitEffects ParseEffects(List<string> lines)
     {
-        using Stream file = files.OpenEffects();
-        if (file.Length == 0)
-            return CommitEffects.None;
-        if (file.Length > EffectsBytesMax)
-            throw new IOException($"the file has more than {EffectsBytesMax >> 20} MiB");
-        using var input = new ByteLineReader(file);
-        List<string> lines = [];
-        while (input.ReadLine() is { } line)
-            lines.Add(line);
         if (lines.All(line => line.Trim() is "" or ['#', ..]))
             return CommitEffects.None;
         var reader = new TransactionReader(topics.Text);

@@ -80,6 +80,7 @@ internal sealed class WorkCommand(CommandContext context)
             "work", "Runs a command for each job of a work queue, with the value on standard input. Exit code 0 "
                 + "finishes the job, 65 makes it a dead letter, and any other retries it. Lines as for txn that the "
                 + "command appends to the file $CHORUS_EFFECTS are applied with the acknowledgement, exactly once. "
+                + "With the line 'postpone 30s' there, the job comes again after that time, and uses no attempt. "
                 + "A job that fails keeps the end of the command's standard error, which consumer jobs shows. "
                 + "SIGTERM lets the running commands finish.")
         {

@@ -79,6 +79,9 @@ internal static class CommandVersions
     /// <summary>A partition remembers the offset of Kafka's DeleteRecords.</summary>
     public const byte Purges = 11;
 
+    /// <summary>The keys of a queue take turns, can be paused and purged, and have their backlogs parked.</summary>
+    public const byte KeyTurns = 11;
+
     /// <summary>The highest that this program knows.</summary>
     public const byte Newest = 11;
 

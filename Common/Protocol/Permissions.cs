@@ -118,10 +118,12 @@ internal static class Permissions
             or ("POST", "/topic/{topic}/messages" or "/topic/{topic}/trim") => Rights.Write,
         ("POST", "/topic/{topic}/consumer/{consumer}/take" or "/topic/{topic}/consumer/{consumer}/ack"
             or "/topic/{topic}/consumer/{consumer}/release" or "/topic/{topic}/consumer/{consumer}/extend"
-            or "/topic/{topic}/consumer/{consumer}/reject") => Rights.Consume,
+            or "/topic/{topic}/consumer/{consumer}/reject" or "/topic/{topic}/consumer/{consumer}/postpone") =>
+            Rights.Consume,
         ("POST", "/topic/{topic}/consumer/{consumer}/pause" or "/topic/{topic}/consumer/{consumer}/resume"
             or "/topic/{topic}/consumer/{consumer}/retry" or "/topic/{topic}/consumer/{consumer}/give-up"
-            or "/topic/{topic}/consumer/{consumer}/replay") => Rights.Write,
+            or "/topic/{topic}/consumer/{consumer}/replay" or "/topic/{topic}/consumer/{consumer}/purge") =>
+            Rights.Write,
         ("GET" or "HEAD", "/topic/{topic}/timers") => Rights.Read,
         ("DELETE", "/topic/{topic}/timer/{**timer}") => Rights.Write,
         ("POST", "/txn" or "/topic/{topic}/consumer/{consumer}/discard") => Rights.Write,

@@ -32,6 +32,12 @@ internal sealed class ScaledLimits
 
     public int KeysPerStep { get; private init; } = 4_096;
 
+    public int KeyShareMin { get; private init; } = 4;
+
+    public int KeyShareMax { get; private init; } = 256;
+
+    public int ListedBacklogMin { get; private init; } = 10;
+
     public ulong KeyHashes { get; private init; } = ulong.MaxValue;
 
     public int JobErrorBytesMax { get; private init; } = 1_024;
@@ -70,6 +76,9 @@ internal sealed class ScaledLimits
         OpenJobsMax = 12,
         LookAhead = 24,
         KeysPerStep = 8,
+        KeyShareMin = 2,
+        KeyShareMax = 4,
+        ListedBacklogMin = 4,
         KeyHashes = 16,
         JobErrorBytesMax = 24,
         AllJobErrorsBytesMax = 60,

@@ -101,6 +101,7 @@ internal sealed record RouteInputs(string[] Parameters, Conditions Conditions = 
             new(["limit", "wait", "lease", "tries", "retry_for", "dead_letters", "fifo", "order_by_key"]),
         [("POST", Consumer + "/ack")] = Nothing,
         [("POST", Consumer + "/release")] = Nothing,
+        [("POST", Consumer + "/postpone")] = Nothing,
         [("POST", Consumer + "/extend")] = Nothing,
         [("POST", Consumer + "/reject")] = Nothing,
         [("GET", Consumer + "/jobs")] = new(["state", "skip", "limit", "dead_letters"], Conditions.IfMatch),
@@ -110,6 +111,7 @@ internal sealed record RouteInputs(string[] Parameters, Conditions Conditions = 
         [("POST", Consumer + "/give-up")] = OfSameTopic,
         [("POST", Consumer + "/replay")] = OfSameTopic,
         [("POST", Consumer + "/discard")] = OfSameTopic,
+        [("POST", Consumer + "/purge")] = OfSameTopic,
     };
 
     /// <summary>The parameters that may have several values.</summary>

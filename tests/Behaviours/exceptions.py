@@ -57,7 +57,20 @@ TOPICS = {
     "consume.from_": "begin it at a moment",
     "consume.results": "publish with its commit",
     "reset": "reset a consumer",
-    "work": "work on the jobs of a queue",
+}
+QUEUES = {
+    "work": "work on the jobs of a queue, and postpone them",
+    "take": "lease jobs without a worker",
+    "queue": "count dead jobs, and list long backlogs and paused keys",
+    "jobs": "list jobs",
+    "retry": "end the delay of a job",
+    "give_up": "give a job up",
+    "replay": "replay a dead job",
+    "discard": "discard a dead job",
+    "pause": "pause a queue or a key",
+    "resume": "resume it",
+    "purge_key": "purge a key",
+    "set_jobs_per_key": "let a key run several jobs",
 }
 TIMERS = {
     "schedule": "set a timer",
@@ -87,6 +100,7 @@ SECTIONS = {
     "Changes and the past": CHANGES,
     "In a transaction": TRANSACTIONS,
     "Topics": TOPICS,
+    "Work queues": QUEUES,
     "Timers": TIMERS,
     "Operating a cluster": OPERATING,
     "In general": GENERAL,
@@ -120,16 +134,21 @@ LACKS = [
     ),
     Lack(
         (KAFKA,),
-        (*KEYS, *CHANGES, *TIMERS, "work", "subscribe", *(name for name in TRANSACTIONS if name != "transaction")),
+        (*KEYS, *CHANGES, *TIMERS, *QUEUES, "subscribe", *(name for name in TRANSACTIONS if name != "transaction")),
         "Kafka's protocol has only messages, offsets and groups.",
     ),
     Lack(
         (MEMCACHED,),
         (
-            *(*CHANGES, *TRANSACTIONS, *TOPICS, *TIMERS, "get.stale", "list", "lock", "set_with"),
+            *(*CHANGES, *TRANSACTIONS, *TOPICS, *QUEUES, *TIMERS, "get.stale", "list", "lock", "set_with"),
             *(name for name in GENERAL if name != "certificate"),
         ),
         "memcached's protocol has only the present values of keys that the caller names.",
+    ),
+    Lack(
+        (SHELL, DOTNET, *SMALL_CLIENTS),
+        ("take",),
+        "Its worker takes the jobs, and renews their leases.",
     ),
     Lack(
         SMALL_CLIENTS,

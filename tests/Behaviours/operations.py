@@ -64,6 +64,23 @@ class Change:
     cursor: str | None = None
 
 
+@dataclass(frozen=True)
+class Queue:
+    """`longest` and `paused` have the number of jobs of each key that is listed."""
+
+    dead: int
+    longest: dict[str, int]
+    paused: dict[str, int]
+
+
+@dataclass(frozen=True)
+class Job:
+    state: str
+    offset: int
+    attempt: int | None
+    error: str | None
+
+
 class Client:
     """A caller at one interface. A call returns when the interface has finished it, or raises a `Refusal`.
 
@@ -215,9 +232,47 @@ class Client:
 
         The effect of a job is to publish its value to the topic `results`, if that is given. After it has added its
         effect, a job whose value begins with "flaky" fails its first attempt, and one with "bad" is rejected.
+        One with "later" is postponed by an hour. That and one with "last" stop the worker, whatever `count` is.
         `order` is "key" or "fifo".
         """
         self._call("work", topic=topic, consumer=consumer, count=count, results=results, order=order)
+
+    def take(self, topic: str, consumer: str) -> builtins.list[str]:
+        """Leases all jobs that a queue with order by key offers, and returns their values."""
+        return self._call("take", topic=topic, consumer=consumer)
+
+    def queue(self, topic: str, consumer: str) -> Queue:
+        return Queue(**self._call("queue", topic=topic, consumer=consumer))
+
+    def jobs(self, topic: str, consumer: str) -> builtins.list[Job]:
+        """Those that were handed out and are not done, and the dead ones."""
+        return [Job(**one) for one in self._call("jobs", topic=topic, consumer=consumer)]
+
+    def retry(self, topic: str, consumer: str, *, offset: int) -> None:
+        self._call("retry", topic=topic, consumer=consumer, offset=offset)
+
+    def give_up(self, topic: str, consumer: str, *, offset: int) -> None:
+        self._call("give_up", topic=topic, consumer=consumer, offset=offset)
+
+    def replay(self, topic: str, consumer: str, *, offset: int) -> None:
+        """Gives a dead job back to its queue alone."""
+        self._call("replay", topic=topic, consumer=consumer, offset=offset)
+
+    def discard(self, topic: str, consumer: str, *, offset: int) -> None:
+        self._call("discard", topic=topic, consumer=consumer, offset=offset)
+
+    def pause(self, topic: str, consumer: str, *, key: str | None = None) -> None:
+        self._call("pause", topic=topic, consumer=consumer, key=key)
+
+    def resume(self, topic: str, consumer: str, *, key: str | None = None) -> None:
+        self._call("resume", topic=topic, consumer=consumer, key=key)
+
+    def purge_key(self, topic: str, consumer: str, *, key: str, discard: bool = False) -> int:
+        return self._call("purge_key", topic=topic, consumer=consumer, key=key, discard=discard)
+
+    def set_jobs_per_key(self, topic: str, consumer: str, *, count: int) -> None:
+        """Also creates a missing queue."""
+        self._call("set_jobs_per_key", topic=topic, consumer=consumer, count=count)
 
     def schedule(self, topic: str, value: str, *, name: str, at: str, idempotency_key: str | None = None) -> None:
         self._call("schedule", topic=topic, value=value, name=name, at=at, idempotency_key=idempotency_key)

@@ -76,8 +76,12 @@ internal sealed class DeadLetterTopic(TopicRequests requests, string name, strin
         StoredMessage stored, string cause, long? attempts, CancellationToken cancellation)
     {
         await CreateAsync(cancellation).ConfigureAwait(false);
-        return [.. DeadLetters.LettersOf(topic, consumer, stored, cause, attempts).Select(PublishOf)];
+        return PublishesOf(stored, cause, attempts);
     }
+
+    /// <summary>The same steps, for a caller that has created it.</summary>
+    public TopicStep[] PublishesOf(StoredMessage stored, string cause, long? attempts) =>
+        [.. DeadLetters.LettersOf(topic, consumer, stored, cause, attempts).Select(PublishOf)];
 
     /// <summary>The consumer's letters that are neither replayed nor trimmed, the oldest first.</summary>
     /// <remarks>It leaves out those that arrive meanwhile, since a job that is replayed may die again.</remarks>

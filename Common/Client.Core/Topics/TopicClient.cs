@@ -240,19 +240,20 @@ public sealed class TopicClient
     public ValueTask<bool> DeleteConsumerAsync(string consumer, CancellationToken cancellation = default) =>
         TryAsync(new TopicStep { Kind = Kind.DeleteConsumer, Consumer = consumer }, Failure.NoConsumer, cancellation);
 
-    /// <summary>Lists the jobs of a consumer that were handed out and are not done, with their last errors.</summary>
-    /// <param name="consumer">The name of the consumer.</param>
-    /// <param name="cancellation">Ends the listing.</param>
-    /// <returns>The jobs in the order of <see cref="JobStatus"/>. New jobs are left out.</returns>
-    public async IAsyncEnumerable<JobDescription> ListJobsAsync(
-        string consumer, [EnumeratorCancellation] CancellationToken cancellation = default)
+    /// <summary>The operator's calls for one work queue of this topic.</summary>
+    /// <param name="consumer">The name of the queue.</param>
+    public WorkQueue Queue(string consumer)
     {
         ArgumentException.ThrowIfNullOrEmpty(consumer);
-        var admin = new ConsumerAdmin(Requests, Name, consumer, cancellation);
-        string deadLetters = await admin.FindDeadLettersAsync().ConfigureAwait(false);
-        await foreach (ListedJob job in admin.ListAsync(state: null, deadLetters).ConfigureAwait(false))
-            yield return new JobDescription(job);
+        return new WorkQueue(this, consumer);
     }
+
+    /// <summary>Lists the jobs of a consumer, as <see cref="WorkQueue.ListJobsAsync"/> does.</summary>
+    /// <param name="consumer">The name of the consumer.</param>
+    /// <param name="cancellation">Ends the listing.</param>
+    /// <returns>Up to 16,384 open jobs come in the order of <see cref="JobStatus"/>. New jobs are left out.</returns>
+    public IAsyncEnumerable<JobDescription> ListJobsAsync(string consumer, CancellationToken cancellation = default) =>
+        Queue(consumer).ListJobsAsync(status: null, cancellation);
 
     internal T Decode<T>(ReceivedMessage<T> message, bool isStrict)
     {

@@ -186,6 +186,9 @@ public sealed record PartitionDescription(long First, long End, long Bytes)
 public sealed record ConsumerDescription(
     string Name, IReadOnlyList<long> Offsets, IReadOnlyList<string?> Owners, int Members, long Lag)
 {
+    /// <summary>Of a work queue, the dead letters that were not replayed. They do not count in the lag.</summary>
+    public long DeadJobs => (long)(Jobs?.Dead ?? 0);
+
     /// <summary>Its jobs; null unless it is a shared consumer.</summary>
     internal JobCounts? Jobs { get; init; }
 

@@ -66,14 +66,15 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
     }
 
     /// <summary>
-    /// Commits with <c>from</c> and <c>to</c>, resets with <c>to</c>, and creates with neither. With <c>fifo</c> or
-    /// <c>order_by_key</c> it sets the order of a work queue.
+    /// Commits with <c>from</c> and <c>to</c>, resets with <c>to</c>, and creates with neither. With <c>fifo</c>,
+    /// <c>order_by_key</c> or <c>jobs_per_key</c> it sets the order of a work queue.
     /// </summary>
     public async Task PutAsync(HttpContext context)
     {
         (string name, string consumer) = (TopicRequest.TopicOf(context), TopicRequest.ConsumerToMove(context));
         byte[] body = await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false);
-        var fields = new JsonFields(JsonFields.Parse(body), "from", "to", "partition", "fifo", "order_by_key");
+        var fields = new JsonFields(
+            JsonFields.Parse(body), "from", "to", "partition", "fifo", "order_by_key", "jobs_per_key");
         fields.RefuseNull("from", "partition");
         (TopicPlace? from, TopicPlace? to) =
             (OffsetRoutes.PlaceOf(fields, "from"), OffsetRoutes.PlaceOf(fields, "to"));
@@ -82,7 +83,10 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         if (from is not null && (to is null || from is { Cursor: null, Offset: null }))
             throw JsonFields.Invalid("a commit needs to, and an offset or a cursor in from");
         Kind? ordering = OrderingOf(fields);
-        if (ordering is not null && (to is not null || partition is not null))
+        uint? jobsPerKey = (uint?)fields.Integer("jobs_per_key", 1, JobRules.CountMax);
+        if (jobsPerKey is not null && ordering is not (null or Kind.ShareByKey))
+            throw JsonFields.Invalid("jobs_per_key needs order by key");
+        if ((ordering is not null || jobsPerKey is not null) && (to is not null || partition is not null))
             throw JsonFields.Invalid("an order must be the only field; move the offsets with a request of their own");
         if (to is not null)
             to = await to.ResolveAsync(pages, name, context.RequestAborted).ConfigureAwait(false);
@@ -94,8 +98,8 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         if (conditions.Tag is { } tag)
             template.Seen = StateTags.Check(context, tag, topic, stored!);
         TopicCursor? after = to is null ? null : await FindAsync(to).ConfigureAwait(false);
-        if (ordering is not null)
-            await SetOrderAsync(context, template, ordering.Value, stored).ConfigureAwait(false);
+        if (ordering is not null || jobsPerKey is not null)
+            await SetOrderAsync(context, template, ordering, jobsPerKey, stored).ConfigureAwait(false);
         else if (stored is null && from is null && pages.ServesHistory)
         {
             TopicCursor start = after is { Only: null } ? after : await TopicPlace.Start
@@ -168,14 +172,19 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         return TopicRoutes.ApplyAsync(requests, step);
     }
 
-    private async Task SetOrderAsync(HttpContext context, TopicStep template, Kind kind, ConsumerInfo? stored)
+    private async Task SetOrderAsync(
+        HttpContext context, TopicStep template, Kind? kind, uint? jobsPerKey, ConsumerInfo? stored)
     {
         // The route needs only the right to consume, which does not include changing a queue for all its workers.
         DataGuard.PermitTopic(context, template.Topic, Rights.Write);
         // An ordered consumer is refused: its readers over HTTP are no members, so nothing else would protect them.
-        bool converts = kind.IsShare() && stored is { Shared: not null };
-        var step = new TopicStep(template) { Kind = kind, Converts = converts };
+        bool converts = kind?.IsShare() == true && stored is { Shared: not null };
+        var step = new TopicStep(template) { Kind = kind ?? Kind.ShareByKey, Converts = converts };
         await TopicRoutes.ApplyAsync(requests, step).ConfigureAwait(false);
+        if (jobsPerKey is not { } count)
+            return;
+        var limit = new TopicStep(template) { Kind = Kind.SetJobsPerKey, Count = count };
+        await TopicRoutes.ApplyAsync(requests, limit).ConfigureAwait(false);
     }
 
     private async Task<JsonObject> DescribeAsync(HttpContext context, bool withMembers = false)

@@ -47,6 +47,7 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         routes.MapPost(Consumer + "/take", guard.Wrap(takes.AnswerAsync));
         routes.MapPost(Consumer + "/ack", guard.Wrap(jobs.AckAsync));
         routes.MapPost(Consumer + "/release", guard.Wrap(jobs.ReleaseAsync));
+        routes.MapPost(Consumer + "/postpone", guard.Wrap(jobs.PostponeAsync));
         routes.MapPost(Consumer + "/extend", guard.Wrap(jobs.ExtendAsync));
         routes.MapPost(Consumer + "/reject", guard.Wrap(jobs.RejectAsync));
         var admin = new OperatorRoutes(requests, guard.Budget);
@@ -57,6 +58,7 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         routes.MapPost(Consumer + "/give-up", guard.Wrap(admin.GiveUpAsync));
         routes.MapPost(Consumer + "/replay", guard.Wrap(admin.ReplayAsync));
         routes.MapPost(Consumer + "/discard", guard.Wrap(admin.DiscardAsync));
+        routes.MapPost(Consumer + "/purge", guard.Wrap(admin.PurgeAsync));
         routes.MapPost("/txn", guard.Wrap(new TransactionRoute(door.Store, requests, guard.Budget).AnswerAsync));
     }
 

@@ -11,13 +11,25 @@ internal static class JobRules
     /// <summary>Most jobs of a TAKE, and most receipts of a SETTLE.</summary>
     public const int CountMax = 1024;
 
-    /// <summary>Most jobs of a consumer that are taken and not finished. At that, it hands out only retries.</summary>
+    /// <summary>
+    /// Most jobs of a consumer that are taken and not finished. At that, it hands out only retries. Where keys take
+    /// turns, it limits the jobs that run, and the open jobs without a key.
+    /// </summary>
     public static int OpenJobsMax => ScaledLimits.Current.OpenJobsMax;
 
-    /// <summary>The same for a cluster.</summary>
+    /// <summary>The same for a cluster, without the queues whose keys take turns.</summary>
     public const int AllOpenJobsMax = 262_144;
 
-    /// <summary>While more messages than this wait in a queue with order by key, it takes no further keys.</summary>
+    /// <summary>Most open jobs in one response. A client asks again for the others.</summary>
+    public const int ListedMax = 16_384;
+
+    /// <summary>Most paused keys in a cluster. Another pause or purge is then refused.</summary>
+    public const int PausedKeysMax = 65_536;
+
+    /// <summary>
+    /// The waiting messages that the keys of a queue divide among them, and the keys with a job on offer at which the
+    /// leader stops reading. Before command version 11, it stops when more messages than this wait.
+    /// </summary>
     public static int LookAhead => ScaledLimits.Current.LookAhead;
 
     /// <summary>Most new messages in one NOTE_KEYS.</summary>
@@ -41,7 +53,10 @@ internal static class JobRules
     public static string? Check(TopicStep step) => TopicRules.CheckName("consumer", step.Consumer) ?? step.Kind switch
     {
         _ when step.Kind.IsTake() && step.Count is 0 or > CountMax => $"a TAKE must ask for 1 to {CountMax} jobs",
-        _ when step.Kind.IsTake() || step.Kind == Kind.Claim => TopicRules.CheckLease(step.LeaseMs),
+        Kind.PauseKey or Kind.ResumeKey or Kind.ClaimKey when !step.HasJobKey => "the step must name a key",
+        Kind.ClaimKey when step.Count is 0 or > CountMax => $"a CLAIM_KEY must ask for 1 to {CountMax} jobs",
+        Kind.SetJobsPerKey when step.Count is 0 or > CountMax => $"a key can run 1 to {CountMax} jobs at a time",
+        _ when step.Kind.IsTake() || step.Kind is Kind.Claim or Kind.ClaimKey => TopicRules.CheckLease(step.LeaseMs),
         Kind.Skip when step.Offset <= step.From || step.Offset - step.From > 2 => "a SKIP is for one or two messages",
         Kind.Reopen when step.TopicId == 0 || !step.HasOffset => "a REOPEN needs the id of its topic, and an offset",
         Kind.Mark when step.Member.Length > 0 => TopicRules.CheckName("member", step.Member),

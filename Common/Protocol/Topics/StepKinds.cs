@@ -72,6 +72,13 @@ internal static class StepKinds
         new(Kind.EndByKey, Version: 10, StepFamily.Control),
         // Apply cannot verify the hashes, and a wrong one would break the order of its key.
         new(Kind.NoteKeys, Version: 10, Sender: Leader),
+
+        // Apply cannot verify the offsets either, and a missing one would lose its job.
+        new(Kind.Unpark, Version: 11, Sender: Leader),
+        new(Kind.PauseKey, Version: 11, StepFamily.Control),
+        new(Kind.ResumeKey, Version: 11, StepFamily.Control),
+        new(Kind.ClaimKey, Version: 11, StepFamily.Control),
+        new(Kind.SetJobsPerKey, Version: 11, StepFamily.Control),
     }.ToFrozenDictionary(row => row.Kind);
 
     /// <summary>The row of a kind; null if this program does not know it. Allocates nothing.</summary>

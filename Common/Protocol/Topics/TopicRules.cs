@@ -163,7 +163,7 @@ internal static class TopicRules
         Kind.Delete or Kind.Trim or Kind.Expire or Kind.NewProducer or Kind.ExpireProducers => null,
         Kind.Commit when !step.HasOffset || step.Offset < step.From => "a commit must not lower the offset; use reset",
         Kind.Commit or Kind.Reset or Kind.DeleteConsumer => CheckName("consumer", step.Consumer),
-        Kind.Settle or Kind.Wake or Kind.NoteKeys => JobRules.Check(step),
+        Kind.Settle or Kind.Wake or Kind.NoteKeys or Kind.Unpark => JobRules.Check(step),
         _ when step.Kind.IsShare() || step.Kind.IsTake() || step.Kind.IsControl() => JobRules.Check(step),
         Kind.Join when CheckLease(step.LeaseMs) is { } error => error,
         Kind.Join or Kind.Leave => CheckName("consumer", step.Consumer) ?? CheckName("member", step.Member),

@@ -55,6 +55,8 @@ internal static class VisibleTopics
         {
             foreach (HoldingJob holder in queue.Jobs.ByKey.Holders)
                 holder.Key = "";
+            foreach (KeyBacklog backlog in queue.Jobs.ByKey.Longest.Concat(queue.Jobs.ByKey.Paused))
+                backlog.Key = "";
             foreach (ConsumerTrouble limit in queue.Progress?.Limits ?? [])
                 limit.Key = "";
             queue.Progress?.HeldKey = "";

@@ -12,6 +12,7 @@ import { messagesOf } from "./subscription.js";
 import { firstNameIn, Transaction } from "./transaction.js";
 import { ageMsOf, Entry, isHiddenMarker, messageOf, segmentOf, textOf } from "./values.js";
 import { changesOf } from "./watch.js";
+import { WorkQueue } from "./work-queue.js";
 import { work } from "./worker.js";
 import { isMistyped, messageLanes, writeOnce } from "./writes.js";
 
@@ -277,6 +278,15 @@ export class Chorus {
    */
   work(topic, consumer, handler, options = {}) {
     return work({ servers: this.#servers, onError: this.#onError, topic, consumer, handler }, options);
+  }
+
+  /**
+   * The operator's calls for a work queue.
+   * @param {string} topic
+   * @param {string} consumer The name of the queue.
+   */
+  queue(topic, consumer) {
+    return new WorkQueue(this.#servers, this.#writes, topic, consumer);
   }
 
   /**

@@ -22,6 +22,21 @@ export class RejectJob extends Error {
   name = "RejectJob";
 }
 
+/**
+ * A handler throws this to get its job again later, as for a rate limit. That is no failure: it uses no attempt, and is
+ * not reported. The effects are dropped. In a queue with order, the later jobs wait.
+ */
+export class PostponeJob extends Error {
+  name = "PostponeJob";
+
+  /** @param {string} delay With a unit, such as "500ms" or "1h30m". Up to seven days. */
+  constructor(delay) {
+    if (typeof delay !== "string") throw new TypeError('delay must be a string with a unit, such as "500ms" or "90s"');
+    super(`the handler has postponed its job by ${delay}`);
+    this.delay = delay;
+  }
+}
+
 /** Calling a generator runs none of its code, so its transaction would succeed with nothing done. */
 export class GeneratorError extends TypeError {
   constructor() {

@@ -1,5 +1,5 @@
 export { Chorus } from "./chorus.js";
-export { ChorusError, RejectJob } from "./errors.js";
+export { ChorusError, PostponeJob, RejectJob } from "./errors.js";
 export { makeJob, RecordedEffects } from "./testing.js";
 
 /** @typedef {import("./values.js").Change} Change */
@@ -11,3 +11,6 @@ export { makeJob, RecordedEffects } from "./testing.js";
 /** @typedef {import("./job.js").Job} Job */
 /** @typedef {import("./transaction.js").Transaction} Transaction */
 /** @typedef {import("./job.js").Handler} Handler */
+/** @typedef {import("./work-queue.js").WorkQueue} WorkQueue */
+/** @typedef {import("./work-queue.js").QueueDescription} QueueDescription */
+/** @typedef {import("./work-queue.js").JobDescription} JobDescription */

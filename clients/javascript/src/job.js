@@ -1,4 +1,4 @@
-import { ChorusError, GeneratorError, hasCode, isOutage, isTemporary, RejectJob } from "./errors.js";
+import { ChorusError, GeneratorError, hasCode, isOutage, isTemporary, PostponeJob, RejectJob } from "./errors.js";
 import { Transaction } from "./transaction.js";
 import { Message } from "./values.js";
 import { backoffMs, pause } from "./wait.js";
@@ -109,7 +109,7 @@ export class Attempt {
     });
     try {
       if (this.#queue.isStopping()) await this.#settle("release", { refund: true, delay: 0 });
-      else await this.#handle().catch((error) => this.#fail(error));
+      else await this.#handle().catch((end) => (end instanceof PostponeJob ? this.#postpone(end) : this.#fail(end)));
     } catch (error) {
       // The next take would create the consumer anew, which would run all finished jobs again.
       if (hasCode(error, "no_consumer")) throw error;
@@ -174,6 +174,17 @@ export class Attempt {
         this.#report("waits for its acknowledgement", error);
         await pause(backoffMs(failures));
       }
+    }
+  }
+
+  /** @param {PostponeJob} request */
+  async #postpone({ delay }) {
+    try {
+      await this.#settle("postpone", { delay });
+    } catch (error) {
+      // A delay that the server cannot read is a fault of the handler. Its lease would otherwise lapse as in a crash.
+      if (!hasCode(error, "bad_request")) throw error;
+      await this.#fail(error);
     }
   }
 

@@ -20,6 +20,7 @@ from ._subscription import StreamMessage, Subscription
 from ._transaction import Transaction, finish
 from ._values import Duration, Entry, Place, duration_of, message_of
 from ._watch import Change, Watch
+from ._work_queue import AsyncWorkQueue
 from ._worker import Worker
 from ._writes import commit, publish
 
@@ -205,6 +206,10 @@ class AsyncChorus:
         queue = Queue(self._servers, topic, consumer, handler, lease, timeout, stop or asyncio.Event())
         settings = {"lease": lease, "tries": tries, "retry_for": duration_of(retry_for), "dead_letters": dead_letters}
         await Worker(queue, concurrency, settings, order_by_key=order_by_key, fifo=fifo).run()
+
+    def queue(self, topic: str, consumer: str) -> AsyncWorkQueue:
+        """The operator's calls for a work queue."""
+        return AsyncWorkQueue(self._servers, topic, consumer)
 
     async def subscribers(self, topic: str) -> Subscribers:
         """Who is online: the users whose tickets follow a topic at this client's servers. It asks each server once."""

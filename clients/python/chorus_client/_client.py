@@ -21,6 +21,7 @@ from ._threads import ThreadRuntime, complete
 from ._transaction import Transaction, finish
 from ._values import Duration, Entry, Place, duration_of, message_of
 from ._watch import Change, Watch
+from ._work_queue import WorkQueue
 from ._worker import Worker
 from ._writes import commit, publish
 
@@ -235,6 +236,10 @@ class Chorus:
         queue = Queue(self._servers, topic, consumer, handler, lease, timeout, stop or threading.Event())
         settings = {"lease": lease, "tries": tries, "retry_for": duration_of(retry_for), "dead_letters": dead_letters}
         complete(Worker(queue, concurrency, settings, order_by_key=order_by_key, fifo=fifo).run())
+
+    def queue(self, topic: str, consumer: str) -> WorkQueue:
+        """The operator's calls for a work queue."""
+        return WorkQueue(self._servers, topic, consumer)
 
     def subscribers(self, topic: str) -> Subscribers:
         """Who is online: the users whose tickets follow a topic at this client's servers. It asks each server once."""

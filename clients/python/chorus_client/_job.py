@@ -10,12 +10,12 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from ._errors import ChorusError, RejectJob, is_outage, is_temporary, log
+from ._errors import ChorusError, RejectJob, check_type, is_outage, is_temporary, log
 from ._leases import Leases
 from ._runtime import Flag, Request, backoff
 from ._servers import Servers, encode
 from ._transaction import Transaction, finish
-from ._values import Fields, Message, segment_of
+from ._values import Duration, Fields, Message, seconds_of, segment_of
 from ._writes import acknowledge
 
 NOT_PLAIN = "the handler must not be a generator, and can be async only with AsyncChorus"
@@ -33,6 +33,25 @@ CONFLICTS_MAX = 20
 
 # For how many seconds giving a job back may hold up a loop that is ending.
 LAST_RELEASE_TIMEOUT = 5
+
+DELAY_SECONDS_MAX = 7 * 86400
+
+
+class PostponeJob(Exception):
+    """A handler raises this to get its job again later, as for a rate limit.
+
+    That is no failure: it uses no attempt, and is not logged. The effects are dropped. In a queue with order, the later
+    jobs wait.
+
+    Args:
+        delay: Seconds, a timedelta, or a text such as "1h30m". It is kept between 0 and seven days.
+    """
+
+    def __init__(self, delay: Duration) -> None:
+        seconds = seconds_of(delay)
+        check_type("delay", seconds, int | float, 'seconds, a timedelta or a text such as "90s"')
+        super().__init__(delay)
+        self.seconds = round(min(max(0.0, float(seconds)), DELAY_SECONDS_MAX), 3)
 
 
 class MalformedJob(RejectJob, json.JSONDecodeError):
@@ -111,8 +130,11 @@ class Attempt:
         try:
             if self._queue.is_stopping():
                 await self._settle("release", {"refund": True, "delay": 0})
-            elif (failure := await self._handle()) is not None:
-                await self._fail(failure)
+            elif isinstance(end := await self._handle(), PostponeJob):
+                self._queue.handlers.clean_up_after(end)
+                await self._settle("postpone", {"delay": end.seconds})
+            elif end is not None:
+                await self._fail(end)
         except ChorusError as error:
             # The next take would create the consumer anew, which would run all finished jobs again.
             if error.code == "no_consumer":
@@ -128,7 +150,7 @@ class Attempt:
             self._leases.drop(self._fields["receipt"])
 
     async def _handle(self) -> BaseException | None:
-        """Returns why the attempt has failed, if it has.
+        """Returns why the attempt has failed, or its postponement.
 
         Losing a race for a key is no failure: the handler runs again if that changes its conditions.
         """

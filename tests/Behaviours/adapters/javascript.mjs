@@ -3,7 +3,7 @@
 import { createInterface } from "node:readline";
 import { pathToFileURL } from "node:url";
 
-const { Chorus, ChorusError, RejectJob } = await import(pathToFileURL(process.argv[2]).href);
+const { Chorus, ChorusError, PostponeJob, RejectJob } = await import(pathToFileURL(process.argv[2]).href);
 
 const messageOf = ({ partition, offset, key, value, time, cursor }) => ({
   partition,
@@ -22,6 +22,8 @@ const changeOf = ({ key, value, index, version, time, writer, cursor }) => ({
   writer,
   cursor,
 });
+
+const jobOf = ({ state, offset, attempt, error }) => ({ state, offset, attempt, error });
 
 // A time that a Date holds exactly is passed as one, as most programs do.
 const momentOf = (text) => (/:\d\d\.\d{3}Z$/.test(text) && Date.parse(text) ? new Date(text) : text);
@@ -97,11 +99,30 @@ const operations = {
       if (results) effects.publish(results, job.value);
       if (job.value.startsWith("flaky") && job.attempt === 1) throw new Error("flaky");
       if (finished.add(`${job.partition}/${job.offset}`).size === count) stop.abort();
+      if (/^(later|last)/.test(job.value)) stop.abort();
+      if (job.value.startsWith("later")) throw new PostponeJob("1h");
       if (job.value.startsWith("bad")) throw new RejectJob("bad");
     };
     const options = { concurrency: 4, orderByKey: order === "key", fifo: order === "fifo", signal: stop.signal };
     await chorus.work(topic, consumer, handle, options);
   },
+
+  async queue(chorus, { topic, consumer }) {
+    const { dead, longestBacklogs, pausedKeys } = await chorus.queue(topic, consumer).describe();
+    const countsOf = (keys) => Object.fromEntries(keys.map(({ key, jobs }) => [key, jobs]));
+    return { dead, longest: countsOf(longestBacklogs), paused: countsOf(pausedKeys) };
+  },
+  jobs: async (chorus, { topic, consumer }) => (await chorus.queue(topic, consumer).jobs()).map(jobOf),
+  retry: (chorus, { topic, consumer, offset }) => chorus.queue(topic, consumer).retry({ offset }),
+  give_up: (chorus, { topic, consumer, offset }) => chorus.queue(topic, consumer).giveUp({ offset }),
+  replay: (chorus, { topic, consumer, offset }) => chorus.queue(topic, consumer).replay({ offset }),
+  discard: (chorus, { topic, consumer, offset }) => chorus.queue(topic, consumer).discard({ offset }),
+  pause: (chorus, { topic, consumer, key }) =>
+    key === undefined ? chorus.queue(topic, consumer).pause() : chorus.queue(topic, consumer).pauseKey(key),
+  resume: (chorus, { topic, consumer, key }) =>
+    key === undefined ? chorus.queue(topic, consumer).resume() : chorus.queue(topic, consumer).resumeKey(key),
+  purge_key: (chorus, { topic, consumer, key, discard }) => chorus.queue(topic, consumer).purgeKey(key, { discard }),
+  set_jobs_per_key: (chorus, { topic, consumer, count }) => chorus.queue(topic, consumer).setJobsPerKey(count),
 
   schedule: (chorus, { topic, value, name, at, idempotency_key }) =>
     chorus.schedule(topic, value, { name, at: momentOf(at), idempotencyKey: idempotency_key }),

@@ -9,6 +9,7 @@ from typing import Any
 from urllib.parse import quote, urlencode
 
 from certificates import context_of
+from listings import job_of, queue_of
 from refusal import Refusal
 
 
@@ -162,12 +163,53 @@ class Adapter:
                 if job["value"].startswith("flaky") and job["attempt"] == 1:
                     self._json("POST", f"{path}/release", body={**receipts, "delay": 0.1, "error": "flaky"})
                     continue
-                if job["value"].startswith("bad"):
+                if job["value"].startswith("later"):
+                    self._json("POST", f"{path}/postpone", body={**receipts, "delay": "1h"})
+                elif job["value"].startswith("bad"):
                     self._json("POST", f"{path}/reject", body={**receipts, "error": "bad"})
                 else:
                     effects = {"publish": [{"topic": results, "value": job["value"]}]} if results else {}
                     self._json("POST", f"{path}/ack", body=receipts | effects)
-                count -= 1
+                count = 0 if job["value"].startswith(("later", "last")) else count - 1
+
+    def take(self, topic, consumer):
+        query = {"limit": 100, "lease": 3600, "order_by_key": "true"}
+        taken = self._json("POST", topic_path(topic, "consumer", consumer, "take"), query)
+        return [job["value"] for job in taken["messages"]]
+
+    def queue(self, topic, consumer):
+        return queue_of(self._json("GET", topic_path(topic, "consumer", consumer)))
+
+    def jobs(self, topic, consumer):
+        return [job_of(job) for job in self._json("GET", topic_path(topic, "consumer", consumer, "jobs"))["jobs"]]
+
+    def retry(self, topic, consumer, offset):
+        self._steer(topic, consumer, "retry", offset=offset)
+
+    def give_up(self, topic, consumer, offset):
+        self._steer(topic, consumer, "give-up", offset=offset)
+
+    def replay(self, topic, consumer, offset):
+        self._steer(topic, consumer, "replay", offset=offset, alone=True)
+
+    def discard(self, topic, consumer, offset):
+        self._steer(topic, consumer, "discard", offset=offset)
+
+    def pause(self, topic, consumer, **only):
+        self._steer(topic, consumer, "pause", **only)
+
+    def resume(self, topic, consumer, **only):
+        self._steer(topic, consumer, "resume", **only)
+
+    def purge_key(self, topic, consumer, key, discard):
+        count, more = 0, True
+        while more:
+            part = self._steer(topic, consumer, "purge", key=key, discard=discard)
+            count, more = count + part["purged"], part["more"]
+        return count
+
+    def set_jobs_per_key(self, topic, consumer, count):
+        self._json("PUT", topic_path(topic, "consumer", consumer), body={"jobs_per_key": count})
 
     def schedule(self, topic, value, name, at, idempotency_key=None):
         if idempotency_key is None:
@@ -181,6 +223,9 @@ class Adapter:
 
     def timers(self, topic):
         return [(timer["timer"], timer["due"]) for timer in self._json("GET", topic_path(topic, "timers"))["timers"]]
+
+    def _steer(self, topic: str, consumer: str, action: str, **fields: object) -> Any:
+        return self._json("POST", topic_path(topic, "consumer", consumer, action), body=fields)
 
     @staticmethod
     def _data_in(response: http.client.HTTPResponse, *wanted: str) -> Iterator[dict[str, Any]]:

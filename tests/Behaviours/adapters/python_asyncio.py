@@ -14,10 +14,12 @@ from python_shared import (
     add_steps,
     change_of,
     ends_at_warning,
+    job_of,
     message_of,
     moments,
     named_options,
     options_of,
+    queue_of,
     refusals,
     time_of,
 )
@@ -129,6 +131,48 @@ class Adapter:
 
         orders = {"order_by_key": order == "key", "fifo": order == "fifo"}
         await self._chorus.work(topic, consumer, handle, stop=stop, concurrency=4, **orders)
+
+    @in_loop
+    async def queue(self, topic, consumer):
+        return queue_of(await self._chorus.queue(topic, consumer).describe())
+
+    @in_loop
+    async def jobs(self, topic, consumer):
+        return [job_of(job) for job in await self._chorus.queue(topic, consumer).jobs()]
+
+    @in_loop
+    async def retry(self, topic, consumer, offset):
+        await self._chorus.queue(topic, consumer).retry(offset)
+
+    @in_loop
+    async def give_up(self, topic, consumer, offset):
+        await self._chorus.queue(topic, consumer).give_up(offset)
+
+    @in_loop
+    async def replay(self, topic, consumer, offset):
+        await self._chorus.queue(topic, consumer).replay(offset)
+
+    @in_loop
+    async def discard(self, topic, consumer, offset):
+        await self._chorus.queue(topic, consumer).discard(offset)
+
+    @in_loop
+    async def pause(self, topic, consumer, key=None):
+        queue = self._chorus.queue(topic, consumer)
+        await (queue.pause() if key is None else queue.pause_key(key))
+
+    @in_loop
+    async def resume(self, topic, consumer, key=None):
+        queue = self._chorus.queue(topic, consumer)
+        await (queue.resume() if key is None else queue.resume_key(key))
+
+    @in_loop
+    async def purge_key(self, topic, consumer, key, discard):
+        return await self._chorus.queue(topic, consumer).purge_key(key, discard=discard)
+
+    @in_loop
+    async def set_jobs_per_key(self, topic, consumer, count):
+        await self._chorus.queue(topic, consumer).set_jobs_per_key(count)
 
     @in_loop
     async def schedule(self, topic, value, name, at, idempotency_key=None):

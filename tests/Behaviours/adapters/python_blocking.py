@@ -12,10 +12,12 @@ from python_shared import (
     add_steps,
     change_of,
     ends_at_warning,
+    job_of,
     message_of,
     moments,
     named_options,
     options_of,
+    queue_of,
     refusals,
     time_of,
 )
@@ -101,6 +103,48 @@ class Adapter:
         stop = threading.Event()
         orders = {"order_by_key": order == "key", "fifo": order == "fifo"}
         self._chorus.work(topic, consumer, Handler(count, results, stop).handle, stop=stop, concurrency=4, **orders)
+
+    @refusals()
+    def queue(self, topic, consumer):
+        return queue_of(self._chorus.queue(topic, consumer).describe())
+
+    @refusals()
+    def jobs(self, topic, consumer):
+        return [job_of(job) for job in self._chorus.queue(topic, consumer).jobs()]
+
+    @refusals()
+    def retry(self, topic, consumer, offset):
+        self._chorus.queue(topic, consumer).retry(offset)
+
+    @refusals()
+    def give_up(self, topic, consumer, offset):
+        self._chorus.queue(topic, consumer).give_up(offset)
+
+    @refusals()
+    def replay(self, topic, consumer, offset):
+        self._chorus.queue(topic, consumer).replay(offset)
+
+    @refusals()
+    def discard(self, topic, consumer, offset):
+        self._chorus.queue(topic, consumer).discard(offset)
+
+    @refusals()
+    def pause(self, topic, consumer, key=None):
+        queue = self._chorus.queue(topic, consumer)
+        return queue.pause() if key is None else queue.pause_key(key)
+
+    @refusals()
+    def resume(self, topic, consumer, key=None):
+        queue = self._chorus.queue(topic, consumer)
+        return queue.resume() if key is None else queue.resume_key(key)
+
+    @refusals()
+    def purge_key(self, topic, consumer, key, discard):
+        return self._chorus.queue(topic, consumer).purge_key(key, discard=discard)
+
+    @refusals()
+    def set_jobs_per_key(self, topic, consumer, count):
+        self._chorus.queue(topic, consumer).set_jobs_per_key(count)
 
     @refusals()
     def schedule(self, topic, value, name, at, idempotency_key=None):

@@ -9,7 +9,16 @@ from datetime import datetime
 from typing import Any
 
 from certificates import context_of
-from chorus_client import ChorusError, Job, Message, RejectJob, Transaction
+from chorus_client import (
+    ChorusError,
+    Job,
+    JobDescription,
+    Message,
+    PostponeJob,
+    QueueDescription,
+    RejectJob,
+    Transaction,
+)
 from refusal import Refusal
 
 USUAL_TIME = re.compile(r":\d\d\.\d{3}Z$")
@@ -75,6 +84,14 @@ def change_of(change: Any) -> dict[str, Any]:
     return {**fields, "index": getattr(change, "index", change.version), "time": change.time.isoformat()}
 
 
+def queue_of(queue: QueueDescription) -> dict[str, Any]:
+    return {"dead": queue.dead, "longest": dict(queue.longest_backlogs), "paused": dict(queue.paused_keys)}
+
+
+def job_of(job: JobDescription) -> dict[str, Any]:
+    return {name: getattr(job, name) for name in ("state", "offset", "attempt", "error")}
+
+
 def add_steps(steps: Transaction, absent=(), versions=None, sets=None, deletes=(), messages=None, cancels=None) -> None:
     for key in absent:
         steps.if_absent(key)
@@ -106,7 +123,9 @@ class Handler:
         if value.startswith("flaky") and job.attempt == 1:
             raise OSError("flaky")
         self._finished.add((job.partition, job.offset))
-        if len(self._finished) == self._count:
+        if len(self._finished) == self._count or value.startswith(("later", "last")):
             self._stop.set()
+        if value.startswith("later"):
+            raise PostponeJob("1h")
         if value.startswith("bad"):
             raise RejectJob("bad")

@@ -7,6 +7,7 @@ from pathlib import Path
 from subprocess import DEVNULL, PIPE
 from typing import Any
 
+from listings import job_of, queue_of
 from refusal import Refusal
 
 CLIENT = str(Path(os.environ.get("PROGRAMS", Path(__file__).resolve().parents[3] / "bin")) / "Client")
@@ -16,6 +17,8 @@ HANDLER = """
 value=$(cat)
 [ -z "$1" ] || echo "publish $1 $value" >>"$CHORUS_EFFECTS"
 case $value:$CHORUS_JOB_ATTEMPT in flaky*:1) exit 1 ;; bad*) exit 65 ;; esac
+case $value in later*) echo postpone 1h >>"$CHORUS_EFFECTS" ;; esac
+case $value in later* | last*) kill $PPID ;; esac
 """
 
 UNDER_LOCK = """
@@ -128,8 +131,39 @@ class Adapter:
         try:
             self._run("work", topic, "-stop-at-end", *options, "--", "sh", "-c", HANDLER, "sh", results)
         except Refusal as refusal:
-            if refusal.code != "dead_letters":
+            if refusal.code not in ("dead_letters", "interrupted"):
                 raise
+
+    def queue(self, topic, consumer):
+        return queue_of(self._run("consumer", "list", topic, consumer)[0])
+
+    def jobs(self, topic, consumer):
+        return [job_of(job) for job in self._run("consumer", "jobs", topic, consumer)]
+
+    def retry(self, topic, consumer, offset):
+        self._run("consumer", "retry", topic, consumer, *flags(job=offset))
+
+    def give_up(self, topic, consumer, offset):
+        self._run("consumer", "give-up", topic, consumer, *flags(job=offset))
+
+    def replay(self, topic, consumer, offset):
+        self._run("consumer", "replay", topic, consumer, "-alone", *flags(job=offset))
+
+    def discard(self, topic, consumer, offset):
+        self._run("consumer", "discard", topic, consumer, *flags(job=offset))
+
+    def pause(self, topic, consumer, key=None):
+        self._run("consumer", "pause", topic, consumer, *flags(key=key))
+
+    def resume(self, topic, consumer, key=None):
+        self._run("consumer", "resume", topic, consumer, *flags(key=key))
+
+    def purge_key(self, topic, consumer, key, discard):
+        options = flags(key=key) + (["-discard"] if discard else [])
+        return self._run("consumer", "purge", topic, consumer, *options)[0]["purged"]
+
+    def set_jobs_per_key(self, topic, consumer, count):
+        self._run("consumer", "set", topic, consumer, *flags(jobs_per_key=count))
 
     def schedule(self, topic, value, name, at):
         self._run("publish", topic, value, *flags(timer=name, at=at))

@@ -43,6 +43,43 @@ public sealed class KeyOrderTests : ConsumerTestBase
     }
 
     [Fact]
+    public async Task Parked_backlogs_of_mixed_keys_keep_their_order_over_a_fail_over()
+    {
+        const int count = 1_200;
+        await Task.WhenAll(Enumerable.Range(0, count).Select(
+            number => Jobs.PublishAsync(number, new() { Key = $"{number % 3}" })));
+
+        await StartAsync((_, _, _) => Task.CompletedTask, ByKey);
+        await UntilAsync(consumer => consumer.Lag < count / 2);
+        Cluster.Kill(Cluster.WaitForLeader());
+        await UntilAsync(consumer => consumer.Lag == 0);
+
+        IEnumerable<int> done = Calls.Select(call => call.Job).Distinct();
+        Assert.Equal(Enumerable.Range(0, count).OrderBy(number => number % 3), done.OrderBy(number => number % 3));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_postponed_message_uses_no_try_and_keeps_its_place(bool isShared)
+    {
+        await Jobs.PublishAsync(0, new() { Key = "ann" });
+        await Jobs.PublishAsync(1, new() { Key = "ann" });
+
+        await StartAsync(HandleAsync, new() { Shared = isShared, OrderByKey = isShared, Tries = 1 });
+        await UntilAsync(consumer => consumer.Lag == 0);
+
+        Assert.Equal([(0, 1), (0, 1), (0, 1), (0, 1), (1, 1)], Calls);
+        Assert.Equal([0, 1], (await ReadAsync("done")).Select(message => message.Value));
+
+        Task HandleAsync(ReceivedMessage<int> job, KeyValueTransaction effects, CancellationToken token)
+        {
+            effects.Publish("done", job.Value);
+            return Calls.Count <= 3 ? throw new PostponeException(TimeSpan.FromMilliseconds(5)) : Task.CompletedTask;
+        }
+    }
+
+    [Fact]
     public void The_label_of_a_key_is_short_and_has_no_control_characters()
     {
         Assert.Equal(@"ä\u001b[2J\u202e\xff", LabelOf([.. "ä\e[2J\u202E"u8, 0xFF]));

@@ -13,6 +13,7 @@ public sealed class QueueLimitTests : IDisposable
     private const string Letters = "{jobs}.c.dead";
 
     private MessageWorld _world = null!;
+    private byte _version = CommandVersions.SafeDefaults;
 
     private Status Status => _world.Cluster.Leader.Status();
 
@@ -48,18 +49,78 @@ public sealed class QueueLimitTests : IDisposable
         Assert.InRange(TopicStatus.Of(Status)!.Lags[0].Jobs.ByKey.Holders[0].Behind, 20_000ul, 30_000ul);
     }
 
-    [Fact]
-    public void A_reset_and_a_trim_empty_the_look_ahead()
+    [Theory]
+    [InlineData(CommandVersions.SafeDefaults)]
+    [InlineData(CommandVersions.KeyTurns)]
+    public void A_reset_and_a_trim_empty_the_look_ahead(byte version)
     {
-        FailFirstOf(300);
+        _version = version;
+        FailFirstOf(900);
 
         _world.Do(new TopicStep(Step(Kind.Reset)) { Offset = 100 });
         Assert.Equal(100ul, Assert.Single(Take()).Receipt.Offset);
-        _world.Do(new TopicStep { Kind = Kind.Trim, Topic = "jobs", Offset = 200 });
-        Assert.Equal(200ul, Assert.Single(Take()).Receipt.Offset);
+        _world.Do(new TopicStep { Kind = Kind.Trim, Topic = "jobs", Offset = 800 });
+        Assert.Equal(800ul, Assert.Single(Take()).Receipt.Offset);
 
         _world.Cluster.Run(300);
         Assert.True(TopicStatus.Of(Status)!.Lags is [{ Lag: 100, Jobs: { Waiting: 99, Running: 1 } }]);
+    }
+
+    [Fact]
+    public void A_parked_backlog_stops_no_other_key_and_takes_no_memory()
+    {
+        _version = CommandVersions.KeyTurns;
+        FailFirstOf(120_000, quotaBytes: 1 << 20);
+        Publish("bob", 1);
+
+        Assert.Equal(120_000ul, Assert.Single(Take()).Receipt.Offset);
+
+        Assert.Equal("", FindingsOf(Status));
+        Assert.True(TopicStatus.Of(Status)!.Lags is [{ Jobs.ByKey.Longest: [{ Key: "ann", Jobs: 120_000 }] }]);
+        Status ofMonitor = VisibleTopics.For(Status, new Principal("m", "monitor", [], hasToken: true));
+        Assert.DoesNotContain("\"ann\"", TopicStatus.Of(ofMonitor)!.ToString());
+    }
+
+    [Fact]
+    public void Failing_keys_beyond_the_limit_of_open_jobs_stop_no_other_key_and_are_listed_in_pages()
+    {
+        _version = CommandVersions.KeyTurns;
+        Begin();
+        FailKeys(17_000);
+        Publish("bob", 1);
+
+        Assert.Equal(17_000ul, Assert.Single(Take()).Receipt.Offset);
+
+        OpenJobs first = ListFrom(null);
+        Assert.Equal(JobRules.ListedMax, first.Jobs.Count);
+        Assert.Equal(17_001 - JobRules.ListedMax, ListFrom(first.Next).Jobs.Count);
+    }
+
+    [Fact]
+    public void A_finding_says_so_if_failing_keys_have_used_their_share_of_the_memory_quota()
+    {
+        _version = CommandVersions.KeyTurns;
+        Begin(quotaBytes: 8 << 20);
+        FailKeys(9_000);
+        Publish("bob", 1);
+
+        Assert.Empty(Take());
+
+        Assert.Contains("holds up healthy keys, because the memory quota has no room", FindingsOf(Status));
+    }
+
+    [Fact]
+    public void A_queue_with_a_paused_key_keeps_its_order_by_key()
+    {
+        _version = CommandVersions.KeyTurns;
+        FailFirstOf(2);
+        _world.Do(new TopicStep(Step(Kind.PauseKey)) { JobKey = ByteString.CopyFromUtf8("ann") });
+
+        Assert.All(
+            [Step(Kind.EndByKey), Step(Kind.Unshare), new(Step(Kind.ShareFifo)) { Converts = true }],
+            step => Assert.Contains("has paused keys", TopicReply.Parser.ParseFrom(Ask(step).Payload).Message));
+        _world.Do(new TopicStep(Step(Kind.ResumeKey)) { JobKey = ByteString.CopyFromUtf8("ann") });
+        _world.Do(Step(Kind.EndByKey));
     }
 
     [Theory]
@@ -100,7 +161,7 @@ public sealed class QueueLimitTests : IDisposable
     private void Begin(long quotaBytes = 0)
     {
         _world = new MessageWorld(voters: 1, quotaBytes: quotaBytes);
-        var enable = new Request { Write = ByteString.CopyFrom(CommandVersions.Enable(CommandVersions.SafeDefaults)) };
+        var enable = new Request { Write = ByteString.CopyFrom(CommandVersions.Enable(_version)) };
         Assert.Equal(Code.Ok, _world.Cluster.Ask(enable).Code);
     }
 
@@ -114,16 +175,38 @@ public sealed class QueueLimitTests : IDisposable
         _world.Cluster.Run(messages / 20);
     }
 
+    // Publishes a job for each of so many keys, and lets all fail that the queue hands out.
+    private void FailKeys(int count)
+    {
+        Publish(Enumerable.Range(0, count).Select(number => $"failing{number}"));
+        _world.Do(Step(Kind.ShareByKey));
+        for (TakenJob[] jobs; (jobs = Take(count: 500, millisecondsBefore: 100)).Length > 0;)
+        {
+            var release = new TopicStep(Step(Kind.Settle));
+            release.Receipts.Add(jobs.Select(job => Settle(job, JobAction.Release).Receipts[0]));
+            _world.Do(release);
+        }
+    }
+
+    private OpenJobs ListFrom(JobPlace? place)
+    {
+        byte[] query = TopicCommand.Query("jobs", new TopicQuery { Consumer = "c", OpenJobs = true, JobsFrom = place });
+        Response response = _world.Cluster.Ask(new Request { Read = ByteString.CopyFrom(query) });
+        return TopicList.Parser.ParseFrom(response.Payload).Topics[0].OpenJobs;
+    }
+
     private void LeaveFree(int bytes)
     {
         _world.Cluster.Leader.Storage.CapacityBytes -= _world.Cluster.Leader.Storage.FreeBytes - bytes;
         _world.Cluster.Run(3_000);
     }
 
-    private void Publish(string key, int count)
+    private void Publish(string key, int count) => Publish(Enumerable.Repeat(key, count));
+
+    private void Publish(IEnumerable<string> keys)
     {
-        var message = new TopicMessage { Key = ByteString.CopyFromUtf8(key) };
-        foreach (TopicMessage[] batch in Enumerable.Repeat(message, count).Chunk(1_000))
+        IEnumerable<TopicMessage> all = keys.Select(key => new TopicMessage { Key = ByteString.CopyFromUtf8(key) });
+        foreach (TopicMessage[] batch in all.Chunk(1_000))
         {
             ByteString messages = new TopicMessages { Messages = { batch } }.ToByteString();
             _world.Do(new TopicStep { Kind = Kind.Publish, Topic = "jobs", Messages = messages });
@@ -131,10 +214,11 @@ public sealed class QueueLimitTests : IDisposable
     }
 
     // After the leader has had time to read all keys that it may.
-    private TakenJob[] Take()
+    private TakenJob[] Take(uint count = 9, int millisecondsBefore = 1_000)
     {
-        _world.Cluster.Run(1_000);
-        return [.. TopicReply.Parser.ParseFrom(Ask(Step(Kind.Take)).Payload).Results[0].Jobs];
+        _world.Cluster.Run(millisecondsBefore);
+        var take = new TopicStep(Step(Kind.Take)) { Count = count };
+        return [.. TopicReply.Parser.ParseFrom(Ask(take).Payload).Results[0].Jobs];
     }
 
     private Response Ask(params TopicStep[] steps) =>

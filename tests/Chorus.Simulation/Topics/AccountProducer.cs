@@ -9,10 +9,11 @@ namespace Chorus.Simulation.Topics;
 /// <param name="topic">The topic of the shared consumer.</param>
 internal sealed class AccountProducer(TopicCaller caller, string topic)
 {
-    private const int Accounts = 6;
-
     // Other producers number their messages without a key from 1.
     private long _number = 1_000_000;
+
+    /// <summary>Its keys.</summary>
+    public static string[] Accounts { get; } = [.. Enumerable.Range(0, 6).Select(number => $"account{number}")];
 
     /// <summary>Goes on for as long as the workload runs.</summary>
     public void Think()
@@ -27,10 +28,10 @@ internal sealed class AccountProducer(TopicCaller caller, string topic)
 
     private byte[] NextPublish(ModelTopic found)
     {
-        string account = $"account{caller.Random.Next(Accounts)}";
+        string account = caller.Random.Pick(Accounts);
         bool hasKey = caller.Random.Chance(0.9);
         var batch = new TopicMessages();
-        for (int left = caller.Random.Pick([1, 1, 3]); left > 0; left--)
+        for (int left = caller.Random.Pick([1, 1, 1, 3, 3, 9]); left > 0; left--)
         {
             batch.Messages.Add(TopicLedger.MessageOf(account, ++_number, bytes: 4));
             if (!hasKey)

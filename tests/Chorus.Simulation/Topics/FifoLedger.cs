@@ -17,7 +17,12 @@ internal sealed class FifoLedger(Situations seen)
     }
 
     /// <summary>A take of any queue has succeeded.</summary>
-    public void Take(ModelQueue queue, TopicStep step, TopicResult result, long timeMicros)
+    /// <param name="queue">The model.</param>
+    /// <param name="step">The take.</param>
+    /// <param name="result">Its result.</param>
+    /// <param name="timeMicros">Its time.</param>
+    /// <param name="hasParked">Whether order by key has left messages that the leader must find first.</param>
+    public void Take(ModelQueue queue, TopicStep step, TopicResult result, long timeMicros, bool hasParked)
     {
         if (result.Order() != queue.Order)
             throw new Violation("only an operator changes whether a queue keeps order", $"{step} gets {result}");
@@ -38,7 +43,7 @@ internal sealed class FifoLedger(Situations seen)
             foreach (JobReceipt other in open.Where(MayShareKey))
                 Displace(queue.JobOf(other), taken, timeMicros);
         }
-        if (queue.IsPaused || result.Jobs.Count == step.Count)
+        if (queue.IsPaused || hasParked || result.Jobs.Count == step.Count)
             return;
         int[] left = [.. queue.BusyPartitions.Except(result.Jobs.Select(job => (int)job.Receipt.Partition))];
         seen.NoteIf(result.Jobs.Count > 0 && left.Length > 0, Situation.PartitionHeldUp);

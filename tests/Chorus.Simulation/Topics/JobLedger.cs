@@ -19,6 +19,7 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
 
     private readonly FifoLedger _fifo = new(seen);
     private readonly KeyLedger _byKey = new(store, seen);
+    private readonly TurnLedger _turns = new(store, seen);
 
     /// <summary>The jobs that a worker has done without effects.</summary>
     public HashSet<(string Stream, ulong Offset)> Handled { get; } = [];
@@ -39,6 +40,12 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
             topic.Queues[step.Consumer].End(step.Kind == Kind.EndFifo ? JobOrder.Partition : JobOrder.Key);
         else if (step.Kind == Kind.NoteKeys)
             _byKey.CheckHashes(topic, step);
+        else if (step.Kind == Kind.Unpark)
+            _turns.Unpark(topic.Queues[step.Consumer], step);
+        else if (step.Kind is Kind.PauseKey or Kind.ResumeKey or Kind.SetJobsPerKey)
+            TurnLedger.Configure(topic.Queues[step.Consumer], step);
+        else if (step.Kind == Kind.ClaimKey)
+            ClaimKey(topic.Queues[step.Consumer], step, result, command);
         else if (step.Kind.IsTake())
             Take(topic.Queues[step.Consumer], step, result, command);
         else if (step.Kind == Kind.Claim)
@@ -54,24 +61,30 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
     }
 
     /// <summary>After each command: a consumer stands at its oldest unfinished job, and that is still there.</summary>
-    public static void CheckFloors(ModelTopic topic, Topic actual, ulong index)
+    public void CheckFloors(ModelTopic topic, Topic actual, ulong index)
     {
         foreach ((string consumer, ModelQueue queue) in topic.Queues)
         {
+            JobQueue jobs = actual.Consumers[consumer].Queue!;
             foreach (Partition partition in actual.Partitions)
             {
                 ulong floor = queue.FloorOf(partition.Number);
                 string where = $"{consumer} in partition {partition.Number} of {topic.Name} at {index}";
                 if (partition.First > floor)
                     throw new Violation("retention keeps unfinished jobs", $"job {floor} of {where} is gone");
-                if (actual.Consumers[consumer].Queue!.FloorOf(partition) is var stored && stored != floor)
+                ulong stored = jobs.FloorOf(partition);
+                // After a trim, only the leader can find out where a parked backlog goes on.
+                bool isBound = stored < floor && stored == partition.First
+                    && jobs.Parked.IsEstimated((uint)partition.Number);
+                if (stored != floor && !isBound)
                     throw new Violation("the floor is the oldest unfinished job", $"{where}: {stored}, not {floor}");
             }
-            foreach (Job job in actual.Consumers[consumer].Queue!.Jobs)
+            foreach (Job job in jobs.Jobs)
             {
                 CheckError(queue, job.Info, index);
                 FifoLedger.CheckReceipt(queue, job.Info, index);
             }
+            _turns.CheckState(queue, jobs, index);
         }
     }
 
@@ -121,12 +134,14 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
         if (queue.IsPaused && result.Jobs.Count > 0)
             throw new Violation("a paused consumer hands out nothing", $"{step} gets {result}");
         seen.NoteIf(queue.IsPaused, Situation.PausedQueueAsked);
-        _fifo.Take(queue, step, result, command.TimeMicros);
+        bool hasParked = store.Topics.Find(step.Topic)!.Consumers[step.Consumer].Queue!.Parked.Count > 0;
+        _fifo.Take(queue, step, result, command.TimeMicros, hasParked);
+        _turns.Take(queue, step, result);
         _byKey.Take(queue, step, result, command.TimeMicros);
         foreach (TakenJob taken in result.Jobs)
         {
             JobReceipt receipt = taken.Receipt;
-            CheckTurn(queue, receipt, taken.Attempt);
+            CheckTurn(queue, receipt, taken.Attempt, hasParked);
             ModelJob job = queue.JobOf(receipt);
             if (queue.IsFinished(receipt))
                 throw new Violation("a finished job never comes again", $"{taken} at {command.Index}");
@@ -143,11 +158,11 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
             seen.NoteIf(job.Receipt != 0, Situation.JobRetakenAfterLease);
             seen.NoteIf(taken.Suspect, Situation.SuspectTaken);
             job.Receipt = receipt.Index;
-            job.IsInOrder = queue.Order != JobOrder.None;
+            job.IsInOrder = queue.Order != JobOrder.None && queue.JobsPerKey == 1;
             job.DueMicros = command.TimeMicros + (step.LeaseMs * 1_000L);
         }
         seen.NoteIf(store.Topics.JobCount >= JobRules.OpenJobsMax && !result.HasMore, Situation.ManyJobsOpen);
-        if (result.Jobs.Count > 0 && queue.Order == JobOrder.None)
+        if (result.Jobs.Count > 0 && queue.Order == JobOrder.None && !hasParked)
             CheckShares(queue, step, result);
         if (result.Jobs.Count > 0 && command.Index % RestoreEvery == 0)
             CheckRestore(step, result, command);
@@ -155,11 +170,11 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
 
     // So the nth new job begins within 2n jobs, however many others keep failing. That count leaves out the first
     // repetition of a job that was given back untried.
-    private void CheckTurn(ModelQueue queue, JobReceipt receipt, uint attempt)
+    private void CheckTurn(ModelQueue queue, JobReceipt receipt, uint attempt, bool hasParked)
     {
         bool isRetry = queue.Knows(receipt);
-        // With order, a new job may have to wait for the retry.
-        bool overtakes = isRetry && queue.HasNewJob && queue.Order == JobOrder.None;
+        // With order, a new job may have to wait for the retry, and a parked one for the leader.
+        bool overtakes = isRetry && queue.HasNewJob && queue.Order == JobOrder.None && !hasParked;
         seen.NoteIf(overtakes, Situation.RetryAheadOfNewJob);
         bool isUntried = isRetry && attempt == 1 && !queue.JobOf(receipt).IsRetry;
         if (!isUntried)
@@ -188,9 +203,16 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
             throw new Violation("a retry gets its turn", $"one is due, and {take} gets {result}");
     }
 
+    private void ClaimKey(ModelQueue queue, TopicStep step, TopicResult result, Command command)
+    {
+        _turns.ClaimKey(queue, step, result);
+        foreach (TakenJob job in result.Jobs)
+            Claim(queue, step, job.Receipt, command);
+    }
+
     private void Claim(ModelQueue queue, TopicStep step, JobReceipt receipt, Command command)
     {
-        if (!queue.Knows(receipt) || queue.IsFinished(receipt))
+        if ((step.Kind == Kind.Claim && !queue.Knows(receipt)) || queue.IsFinished(receipt))
             throw new Violation("only an open job is claimed", $"{step} gets {receipt}");
         ModelJob job = queue.JobOf(receipt);
         seen.NoteIf(job.Receipt != 0, Situation.RunningJobClaimed);
@@ -206,6 +228,9 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
     private void Retry(ModelQueue queue, TopicStep step, TopicResult result)
     {
         seen.NoteIf(result.RetriedJobs > 0, Situation.DelayEndedByOperator);
+        // The job goes to the front of its line.
+        if (step.HasOffset)
+            queue.Overtakers.Clear();
         IEnumerable<JobReceipt> named = queue.OpenJobs
             .Where(one => !step.HasOffset || (one.Partition, one.Offset) == (step.Partition, step.Offset));
         foreach (ModelJob job in named.Select(queue.JobOf).Where(job => job.Receipt == 0))
@@ -252,6 +277,8 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
             job.IsDone = receipt.Action == JobAction.Ack;
             if (receipt.Action is JobAction.Release or JobAction.Refund)
                 job.Receipt = 0;
+            bool isPostponed = receipt is { Action: JobAction.Refund, AfterMs: > 0, Error.IsEmpty: true };
+            seen.NoteIf(isPostponed, Situation.JobPostponed);
             if (receipt.Action == JobAction.Refund)
                 job.Attempts--;
             bool hasFailed = receipt.Action == JobAction.Release
@@ -282,6 +309,20 @@ internal sealed class ModelQueue(ModelTopic topic)
     public bool IsPaused { get; set; }
 
     public JobOrder Order { get; private set; }
+
+    public int JobsPerKey { get; private set; } = 1;
+
+    /// <summary>The hashes of the keys that an operator has paused.</summary>
+    public HashSet<ulong> PausedKeys { get; } = [];
+
+    /// <summary>Those whose purge has not ended.</summary>
+    public HashSet<ulong> PurgingKeys { get; } = [];
+
+    /// <summary>How many messages were waiting when its keys first took turns.</summary>
+    public int? WaitingAtSwitch { get; set; }
+
+    /// <summary>For each key that offers a job in a line, the keys that were served from that line since.</summary>
+    public Dictionary<(ulong KeyHash, TurnLine Line), HashSet<ulong>> Overtakers { get; } = [];
 
     public bool IsFifo => Order == JobOrder.Partition;
 
@@ -360,9 +401,23 @@ internal sealed class ModelQueue(ModelTopic topic)
         if (order == Order)
             return;
         Order = order;
+        SetJobsPerKey(1);
+    }
+
+    /// <summary>The jobs that are running are not bound by the new limit.</summary>
+    public void SetJobsPerKey(int count)
+    {
+        JobsPerKey = count;
         foreach (ModelJob job in _jobs.Values)
             job.IsInOrder = false;
     }
+
+    public bool IsKeyPaused(ulong keyHash) => PausedKeys.Contains(keyHash) || PurgingKeys.Contains(keyHash);
+
+    public TopicMessage MessageOf(JobReceipt job) => topic.Partitions[job.Partition].Messages[(int)job.Offset].Message;
+
+    public ulong HashOf(JobReceipt job) =>
+        MessageOf(job) is { HasKey: true } message ? MessageKeys.HashOfKey(message.Key.Span) : MessageKeys.None;
 
     public bool IsFinished(JobReceipt receipt) =>
         receipt.Offset < FloorOf((int)receipt.Partition) || JobOf(receipt).IsDone;

@@ -21,11 +21,13 @@ internal sealed class KeyLedger(KvStateMachine store, Situations seen)
             foreach ((int i, ulong hash) in range.KeyHashes.Index())
             {
                 var place = new JobReceipt { Partition = range.Partition, Offset = range.From + (ulong)i };
-                if (hash != HashOf(queue, place))
+                if (hash != queue.HashOf(place))
                     throw new Violation("the leader reads the right keys", $"{place} gets {hash}");
                 seen.NoteIf(i == 0 && !range.HasLabel && queue.Knows(place), Situation.KeyOfOpenJobRead);
             }
         }
+        if (ActualOf(step).Keys is not OldestFirst)
+            return;
         int waiting = ActualOf(step).Waiting.Count;
         seen.NoteIf(waiting > JobRules.LookAhead, Situation.LookAheadFull);
         if (waiting > JobRules.LookAhead + JobRules.KeysPerStep)
@@ -37,8 +39,13 @@ internal sealed class KeyLedger(KvStateMachine store, Situations seen)
     {
         if (queue.Order != JobOrder.Key)
             return;
-        JobReceipt[] keyed = [.. result.Jobs.Select(job => job.Receipt).Where(job => MessageOf(queue, job).HasKey)];
-        if (keyed.DistinctBy(job => MessageOf(queue, job).Key).Count() < keyed.Length)
+        if (queue.JobsPerKey > 1)
+        {
+            CheckLimit(queue, result, timeMicros);
+            return;
+        }
+        JobReceipt[] keyed = [.. result.Jobs.Select(job => job.Receipt).Where(job => queue.MessageOf(job).HasKey)];
+        if (keyed.DistinctBy(job => queue.MessageOf(job).Key).Count() < keyed.Length)
             throw new Violation("a key runs one job at a time", $"{step} gets {result}");
         foreach (JobReceipt taken in keyed)
         {
@@ -50,7 +57,8 @@ internal sealed class KeyLedger(KvStateMachine store, Situations seen)
                 throw new Violation("a queue hands out the oldest job of a key", $"{taken} has overtaken {older}");
             Displace(queue, taken, timeMicros);
         }
-        if (result.Jobs.Count < step.Count && !queue.IsPaused && step.Kind.Order().Accepts(JobOrder.Key))
+        if (result.Jobs.Count < step.Count && !queue.IsPaused && step.Kind.Order().Accepts(JobOrder.Key)
+            && ActualOf(step).Keys is OldestFirst)
             CheckWaiting(queue, step);
     }
 
@@ -66,21 +74,15 @@ internal sealed class KeyLedger(KvStateMachine store, Situations seen)
             throw new Violation("the effects of a key commit in order", $"{receipt} has overtaken {older}");
     }
 
-    private static TopicMessage MessageOf(ModelQueue queue, JobReceipt job) =>
-        queue.Topic.Partitions[job.Partition].Messages[(int)job.Offset].Message;
-
-    private static ulong HashOf(ModelQueue queue, JobReceipt job) =>
-        MessageKeys.HashOf(MessageOf(queue, job).ToByteArray());
-
     private static bool IsSame(JobReceipt one, JobReceipt other) =>
         one.Partition == other.Partition && one.Offset == other.Offset;
 
     private static IEnumerable<JobReceipt> OthersWithKeyOf(ModelQueue queue, JobReceipt job)
     {
-        if (MessageOf(queue, job) is not { HasKey: true, Key: var key })
+        if (queue.MessageOf(job) is not { HasKey: true, Key: var key })
             return [];
         return Enumerable.Range(0, queue.Topic.Partitions.Length).SelectMany(queue.UnfinishedIn)
-            .Where(other => !IsSame(other, job) && MessageOf(queue, other) is { HasKey: true } one && one.Key == key);
+            .Where(other => !IsSame(other, job) && queue.MessageOf(other) is { HasKey: true } one && one.Key == key);
     }
 
     // A retry may have crossed a boundary while the queue had no order, and does not go back behind untaken messages.
@@ -92,8 +94,8 @@ internal sealed class KeyLedger(KvStateMachine store, Situations seen)
     // The other open jobs with the hash must not be running, and their receipts are void from here on.
     private static void Displace(ModelQueue queue, JobReceipt taken, long timeMicros)
     {
-        ulong hash = HashOf(queue, taken);
-        JobReceipt[] others = [.. queue.OpenJobs.Where(one => !IsSame(one, taken) && HashOf(queue, one) == hash)];
+        ulong hash = queue.HashOf(taken);
+        JobReceipt[] others = [.. queue.OpenJobs.Where(one => !IsSame(one, taken) && queue.HashOf(one) == hash)];
         foreach (JobReceipt open in others)
         {
             ModelJob other = queue.JobOf(open);
@@ -102,6 +104,32 @@ internal sealed class KeyLedger(KvStateMachine store, Situations seen)
             other.Receipt = 0;
         }
     }
+
+    private void CheckLimit(ModelQueue queue, TopicResult result, long timeMicros)
+    {
+        ILookup<ulong, JobReceipt> taken = result.Jobs.Select(job => job.Receipt).ToLookup(queue.HashOf);
+        foreach (IGrouping<ulong, JobReceipt> ofKey in taken.Where(one => one.Key != MessageKeys.None))
+        {
+            JobReceipt[] others =
+                [.. queue.OpenJobs.Where(one => queue.HashOf(one) == ofKey.Key && !ofKey.Any(job => IsSame(job, one)))];
+            int running = ofKey.Count()
+                + others.Select(queue.JobOf).Count(job => job.Receipt != 0 && timeMicros < job.DueMicros);
+            seen.NoteIf(running > 1, Situation.JobsOfKeyRanAtOnce);
+            if (running > queue.JobsPerKey)
+                throw new Violation("a key keeps to its limit of jobs", $"{running} run after {result}");
+            if (others.Length + ofKey.Count() <= queue.JobsPerKey)
+                continue;
+            if (!ofKey.All(queue.Knows))
+                throw new Violation("a delayed job keeps its place in the limit", $"{result} opens another");
+            // A worker could otherwise extend a lapsed lease beyond the limit.
+            foreach (JobReceipt other in others.Where(one => !IsLeased(queue, one)))
+                queue.JobOf(other).Receipt = 0;
+        }
+    }
+
+    private bool IsLeased(ModelQueue queue, JobReceipt job) =>
+        store.Topics.Find(queue.Topic.Name)!.Consumers[WorkerProgram.Consumer].Queue!.Find(job.Partition, job.Offset)
+            is { Info.State: TopicRecord.Types.Job.Types.State.Leased };
 
     private JobQueue ActualOf(TopicStep step) => store.Topics.Find(step.Topic)!.Consumers[step.Consumer].Queue!;
 
@@ -113,16 +141,16 @@ internal sealed class KeyLedger(KvStateMachine store, Situations seen)
             return;
         ILookup<ulong, JobReceipt> open = actual.Jobs
             .Select(job => new JobReceipt { Partition = job.Info.Partition, Offset = job.Info.Offset })
-            .ToLookup(job => HashOf(queue, job));
+            .ToLookup(job => queue.HashOf(job));
         for (uint partition = 0; partition < queue.Topic.Partitions.Length; partition++)
         {
             foreach (WaitingMessage message in actual.Waiting.Of(partition))
             {
                 var place = new JobReceipt { Partition = partition, Offset = message.Offset };
-                ulong hash = HashOf(queue, place);
+                ulong hash = queue.HashOf(place);
                 if (hash == MessageKeys.None || !open.Contains(hash))
                     throw new Violation("a job holds up only its own key", $"{step} has left {place}");
-                bool isOwnKey = open[hash].Any(job => MessageOf(queue, job).Key == MessageOf(queue, place).Key);
+                bool isOwnKey = open[hash].Any(job => queue.MessageOf(job).Key == queue.MessageOf(place).Key);
                 seen.Note(isOwnKey ? Situation.KeyHeldUp : Situation.KeyHashesCollided);
             }
         }

@@ -197,7 +197,8 @@ internal sealed class TopicLedger
         {
             TopicStep step = steps.Steps[i];
             Apply(step, reply.Results[i], timeMicros);
-            if (step.Kind.IsShare() || step.Kind.IsTake() || step.Kind is Kind.Settle or Kind.Wake or Kind.NoteKeys
+            if (step.Kind.IsShare() || step.Kind.IsTake() || step.Kind is Kind.Settle or Kind.Wake
+                || step.Kind is Kind.NoteKeys or Kind.Unpark
                 || (step.Kind.IsControl() && step.Consumer == WorkerProgram.Consumer))
                 Jobs.Apply(Find(step.Topic)!, step, reply.Results[i], command);
         }
@@ -380,7 +381,7 @@ internal sealed class TopicLedger
     {
         Topic actual = _log.Store.Topics.Find(topic.Name)
             ?? throw new Violation("only DELETE removes a topic", $"{topic.Name} is gone at {index}");
-        JobLedger.CheckFloors(topic, actual, index);
+        Jobs.CheckFloors(topic, actual, index);
         foreach (Partition kept in actual.Partitions)
         {
             ModelPartition partition = topic.Partitions[kept.Number];

@@ -175,8 +175,10 @@ internal sealed class TopicWorkload
         new ConsumerOperator(new(_cluster, "oncall"), topic).Think();
         if (order != JobOrder.None)
             new OrderOperator(new(_cluster, "sorter"), topic, order).Think();
-        if (order == JobOrder.Key)
-            new AccountProducer(new(_cluster, "bank"), topic).Think();
+        if (order != JobOrder.Key)
+            return;
+        new AccountProducer(new(_cluster, "bank"), topic).Think();
+        new KeyOperator(new(_cluster, "support"), topic).Think();
     }
 
     private void StopWorkers()

@@ -7,7 +7,7 @@ namespace Chorus.Simulation.Topics;
 
 /// <summary>
 /// A program on the production worker. It is paused, killed, stopped and aborted, and then started again. Some jobs
-/// always fail, some crash it, and a third have no effects.
+/// always fail, some crash it, some are postponed, and a third have no effects.
 /// </summary>
 /// <param name="caller">Its connection.</param>
 /// <param name="topic">The topic of its jobs.</param>
@@ -163,6 +163,8 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
             End(process);
         else if (AlwaysFails(job) || IsFaulty(0.1))
             Fail(process, job);
+        else if (IsFaulty(0.05))
+            LetGo(job).Release(TimeSpan.FromMilliseconds(60), usesAttempt: false);
         else if (offset % 3 == 0)
         {
             caller.Ledger.Jobs.Handled.Add((StreamOf(job), offset));

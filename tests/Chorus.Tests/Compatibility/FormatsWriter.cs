@@ -72,6 +72,7 @@ internal static class FormatsWriter
         groups += WriteGroup(folder, OrderFormats.Directory, OrderFormats.Commands());
         groups += WriteGroup(folder, OrderFormats.KeysDirectory, OrderFormats.KeyCommands());
         groups += WriteGroup(folder, RepeatFormats.Directory, RepeatFormats.Commands());
+        groups += WriteGroup(folder, OrderFormats.TurnsDirectory, OrderFormats.TurnCommands());
         File.WriteAllText(
             Path.Combine(folder, StoredFormats.ExpectedName),
             $"last {last.Index}\nchain {last.Chain:x16}\nstate {state.Machine.Digest:x16}\n"
@@ -96,7 +97,8 @@ internal static class FormatsWriter
             or SettingsFormats.Directory or JobFormats.Directory or CompactionFormats.Directory
             or JobErrorFormats.Directory or TimerFormats.Directory or PlaceFormats.Directory
             or ReopenFormats.Directory or FifoFormats.Directory or DefaultsFormats.Directory
-            or OrderFormats.Directory or OrderFormats.KeysDirectory or RepeatFormats.Directory)
+            or OrderFormats.Directory or OrderFormats.KeysDirectory or RepeatFormats.Directory
+            or OrderFormats.TurnsDirectory)
         {
             TopicFormats.WriteFiles(
                 new PosixStorage(Path.Combine(folder, name)), LogTestOptions.Cluster,

@@ -10,6 +10,7 @@ internal static class OrderFormats
 {
     public const string Directory = "with-boundary";
     public const string KeysDirectory = "with-order-by-key";
+    public const string TurnsDirectory = "with-turns";
 
     /// <summary>Of the key that all messages have, as this release computes it.</summary>
     public static ulong KeyHash =>
@@ -22,6 +23,28 @@ internal static class OrderFormats
     /// <summary>As <see cref="Commands"/>. The snapshot has an open job and a waiting message.</summary>
     public static byte[][] KeyCommands() =>
         [CommandVersions.Enable(10), .. KeySteps().Select(step => TopicCommand.Write(step))];
+
+    /// <summary>The same at version 11. The snapshot also has parked messages, turns and a paused key.</summary>
+    public static byte[][] TurnCommands() =>
+        [CommandVersions.Enable(11), .. TurnSteps().Select(step => TopicCommand.Write(step))];
+
+    private static TopicStep[] TurnSteps() =>
+    [
+        new(Publish(1))
+        {
+            Messages = ByteString.CopyFrom([.. Enumerable.Repeat(Publish(1).Messages, 260).SelectMany(bytes => bytes)]),
+        },
+        OfQueue(Kind.ShareByKey),
+        OfQueue(Kind.SetJobsPerKey),
+        new(OfQueue(Kind.NoteKeys)) { Keys = { new KeyRange { KeyHashes = { Enumerable.Repeat(KeyHash, 260) } } } },
+        new(OfQueue(Kind.PauseKey)) { JobKey = ByteString.CopyFromUtf8("bob") },
+        OfQueue(Kind.TakeByKey),
+        new(OfQueue(Kind.Unpark))
+        {
+            Unparked = { new UnparkedMessages { KeyHash = KeyHash, From = 256, Offsets = { 256, 257 } } },
+        },
+        new(OfQueue(Kind.ClaimKey)) { JobKey = ByteString.CopyFromUtf8("ann"), Count = 3, Ends = { 260 } },
+    ];
 
     private static TopicStep[] KeySteps() =>
     [

@@ -21,8 +21,8 @@ public sealed class ReplayTests(ReleasedFolders folders) : IClassFixture<Release
     // The cheapest first.
     private static readonly string[] Logs =
     [
-        "0.12-log-names", "0.11-log-grown-compacted", "0.11-log-versions", "0.11-log-large-transaction",
-        "0.11-log-full-tables",
+        "0.12-log-names", "0.12-log-order-by-key", "0.11-log-grown-compacted", "0.11-log-versions",
+        "0.11-log-large-transaction", "0.11-log-full-tables",
     ];
 
     private static readonly ReplayRules NewestStoredRules = new(CommandVersions.FifoQueues);

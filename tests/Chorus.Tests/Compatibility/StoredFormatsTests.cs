@@ -174,6 +174,18 @@ public sealed class StoredFormatsTests : IDisposable
     }
 
     [Fact]
+    public void A_stored_queue_has_its_parked_messages_and_its_paused_keys()
+    {
+        string data = StoredFormats.Copy(11, OrderFormats.TurnsDirectory, _folder.Path);
+        KvStateMachine store = StateReplay.Run(data, null, withUncommitted: false, default).Store;
+
+        Assert.Equal(StoredFormats.Expected(11, OrderFormats.TurnsDirectory), $"{store.Digest:x16}");
+        JobQueue queue = store.Topics.Find("jobs")!.Consumers["ledger"].Queue!;
+        Assert.Equal((3, 254, 3L), (queue.OpenCount, queue.Waiting.Count, queue.Parked.Count));
+        Assert.Equal([("ann", 260ul), ("bob", 0ul)], queue.Describe().ByKey.Paused.Select(key => (key.Key, key.Jobs)));
+    }
+
+    [Fact]
     public void A_stored_topic_has_its_boundary_and_recognizes_a_repeat_from_before_it()
     {
         string data = StoredFormats.Copy(10, OrderFormats.Directory, _folder.Path);

@@ -1,4 +1,5 @@
 using Chorus.Common.Protocol;
+using Google.Protobuf;
 using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
 using JobAction = Chorus.Common.Protocol.JobReceipt.Types.Action;
 using JobState = Chorus.Common.Protocol.TopicRecord.Types.Job.Types.State;
@@ -7,14 +8,16 @@ using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 namespace Chorus.Common.Client;
 
 /// <summary>
-/// What an operator does with a consumer and its jobs, on the command line and over HTTP. The jobs of an ordered
+/// What an operator does with a consumer and its jobs, in every interface. The jobs of an ordered
 /// consumer are the messages at its offsets. A refusal is a <see cref="TopicException"/>.
 /// </summary>
 internal sealed class ConsumerAdmin(
     TopicRequests requests, string topic, string consumer, CancellationToken cancellation)
 {
+    /// <summary>The lease of a job that an operator has claimed.</summary>
+    public const uint ClaimMs = 30_000;
+
     private const string Cause = "an operator has given it up";
-    private const uint ClaimMs = 30_000;
 
     /// <summary>The id that the topic must have; 0: any.</summary>
     public ulong TopicId { get; init; }
@@ -25,22 +28,15 @@ internal sealed class ConsumerAdmin(
             ? shared.DeadLetters
             : JobRules.DeadLettersOf(topic, consumer);
 
-    /// <summary>The jobs that were handed out and are not done, by state.</summary>
+    /// <summary>The jobs that were handed out and are not done: by state, within each page of open jobs.</summary>
     /// <param name="state">Only those in this state; null: all.</param>
     /// <param name="deadLetters">The dead-letter topic.</param>
     public async IAsyncEnumerable<ListedJob> ListAsync(string? state, string deadLetters)
     {
         if (state != ListedJob.Dead)
         {
-            TopicInfo found = await DescribeAsync(withJobs: true).ConfigureAwait(false);
-            IEnumerable<ListedJob> open = OpenJobsIn(found)
-                .Where(job => state is null || job.State == state)
-                .OrderBy(job => Array.IndexOf(ListedJob.States, job.State));
-            foreach (ListedJob[] page in open.Chunk(JobErrors.QueriedMax))
-            {
-                foreach (ListedJob job in await AddErrorsAsync(found, page).ConfigureAwait(false))
-                    yield return job;
-            }
+            await foreach (ListedJob job in ListOpenAsync(state).ConfigureAwait(false))
+                yield return job;
         }
         else if (TopicId != 0)
         {
@@ -63,6 +59,30 @@ internal sealed class ConsumerAdmin(
 
     public Task PauseAsync(bool pauses) => ApplyAsync(StepOf(pauses ? Kind.Pause : Kind.Unpause));
 
+    /// <summary>Pauses or resumes one key of a queue with order by key.</summary>
+    public Task PauseKeyAsync(ByteString key, bool pauses) =>
+        ApplyAsync(new TopicStep(StepOf(pauses ? Kind.PauseKey : Kind.ResumeKey)) { JobKey = key });
+
+    /// <summary>Prepares the purge of the jobs that a key has now.</summary>
+    public async Task<KeyPurge> PlanPurgeAsync(ByteString key, string deadLetters)
+    {
+        TopicInfo found = await DescribeAsync().ConfigureAwait(false);
+        var claim = new TopicStep(StepOf(Kind.ClaimKey))
+        {
+            JobKey = key,
+            LeaseMs = ClaimMs,
+            Ends = { found.Partitions.Select(partition => partition.End) },
+        };
+        return new KeyPurge(requests, claim, OwnTopicOf(LettersIn(deadLetters)), cancellation);
+    }
+
+    /// <summary>Sets how many jobs of a key run at once. A missing queue is created with order by key.</summary>
+    public async Task SetJobsPerKeyAsync(int count)
+    {
+        await ApplyAsync(StepOf(Kind.ShareByKey)).ConfigureAwait(false);
+        await ApplyAsync(new TopicStep(StepOf(Kind.SetJobsPerKey)) { Count = (uint)count }).ConfigureAwait(false);
+    }
+
     /// <summary>Ends the delay of one job, or of all, and returns their number.</summary>
     public async Task<uint> RetryAsync(uint? partition, ulong? offset)
     {
@@ -77,15 +97,13 @@ internal sealed class ConsumerAdmin(
     /// <summary>Makes a job a dead letter. If it is running, the effects of that attempt are not applied.</summary>
     public async Task GiveUpAsync(uint? partition, ulong offset, string deadLetters)
     {
-        TopicInfo found = await DescribeAsync(withJobs: true).ConfigureAwait(false);
+        TopicInfo found = await DescribeAsync().ConfigureAwait(false);
         TopicStep place = StepOf(Kind.Unknown, found, partition, offset);
-        DeadLetterTopic letters = LettersIn(deadLetters);
-        if (deadLetters == topic)
-            throw new TopicException(TopicError.Other, "the dead letters need a topic of their own");
+        DeadLetterTopic letters = OwnTopicOf(LettersIn(deadLetters));
         if (ConsumerIn(found).Shared is null)
             await GiveUpMessageAsync(found, place, letters).ConfigureAwait(false);
         else
-            await GiveUpJobAsync(found, place, letters).ConfigureAwait(false);
+            await GiveUpJobAsync(place, letters).ConfigureAwait(false);
     }
 
     /// <summary>What can be done with the consumer's letters in a dead-letter topic.</summary>
@@ -119,13 +137,16 @@ internal sealed class ConsumerAdmin(
 
     private DeadLetterTopic LettersIn(string name) => new(requests, name, topic, consumer);
 
+    private DeadLetterTopic OwnTopicOf(DeadLetterTopic letters) => letters.Name == topic
+        ? throw new TopicException(TopicError.Other, "the dead letters need a topic of their own")
+        : letters;
+
     private TopicStep StepOf(Kind kind) => new() { Kind = kind, Topic = topic, TopicId = TopicId, Consumer = consumer };
 
     private TopicStep StepOf(Kind kind, TopicInfo found, uint? partition, ulong offset) =>
         new(StepOf(kind)) { TopicId = found.Id, Partition = PartitionIn(found, partition), Offset = offset };
 
-    private Task<TopicInfo> DescribeAsync(bool withJobs = false) =>
-        DescribeAsync(new TopicQuery { Consumers = true, Consumer = consumer, OpenJobs = withJobs });
+    private Task<TopicInfo> DescribeAsync() => DescribeAsync(new TopicQuery { Consumers = true, Consumer = consumer });
 
     private async Task<TopicInfo> DescribeAsync(TopicQuery query)
     {
@@ -138,6 +159,25 @@ internal sealed class ConsumerAdmin(
 
     private ConsumerInfo ConsumerIn(TopicInfo found) => found.Consumers.FirstOrDefault(one => one.Name == consumer)
         ?? throw new TopicException(TopicError.NoConsumer, $"topic {topic} has no consumer {consumer}");
+
+    private async IAsyncEnumerable<ListedJob> ListOpenAsync(string? state)
+    {
+        var query = new TopicQuery { Consumers = true, Consumer = consumer, OpenJobs = true };
+        do
+        {
+            TopicInfo found = await DescribeAsync(query).ConfigureAwait(false);
+            IEnumerable<ListedJob> open = OpenJobsIn(found)
+                .Where(job => state is null || job.State == state)
+                .OrderBy(job => Array.IndexOf(ListedJob.States, job.State));
+            foreach (ListedJob[] page in open.Chunk(JobErrors.QueriedMax))
+            {
+                foreach (ListedJob job in await AddErrorsAsync(found, page).ConfigureAwait(false))
+                    yield return job;
+            }
+            query.JobsFrom = found.OpenJobs?.Next;
+        }
+        while (query.JobsFrom is not null);
+    }
 
     private IEnumerable<ListedJob> OpenJobsIn(TopicInfo found)
     {
@@ -172,12 +212,14 @@ internal sealed class ConsumerAdmin(
         return [.. jobs.Select(job => job with { Error = errors.GetValueOrDefault((job.Partition, job.Offset)) })];
     }
 
-    private async Task GiveUpJobAsync(TopicInfo found, TopicStep place, DeadLetterTopic letters)
+    private async Task GiveUpJobAsync(TopicStep place, DeadLetterTopic letters)
     {
-        ListedJob[] named =
-            [.. OpenJobsIn(found).Where(job => job.Partition == place.Partition && job.Offset == place.Offset)];
-        ListedJob? listed = (await AddErrorsAsync(found, named).ConfigureAwait(false)).FirstOrDefault();
-        string cause = listed?.Error is { } error ? $"{Cause}; its last error: {error}" : Cause;
+        var query = new TopicQuery { Consumer = consumer };
+        query.ErrorsOf.Add(new JobReceipt { Partition = place.Partition, Offset = place.Offset });
+        TopicRecord.Types.Job? open = (await DescribeAsync(query).ConfigureAwait(false)).OpenJobs.Jobs.FirstOrDefault();
+        string cause = open is { Error.IsEmpty: false }
+            ? $"{Cause}; its last error: {JobErrors.Decode(open.Error)}"
+            : Cause;
         var claim = new TopicStep(place) { Kind = Kind.Claim, LeaseMs = ClaimMs };
         JobReceipt receipt = (await ApplyAsync(claim).ConfigureAwait(false)).Jobs[0].Receipt;
         try
@@ -185,7 +227,7 @@ internal sealed class ConsumerAdmin(
             var ack = new TopicStep(StepOf(Kind.Settle)) { Receipts = { receipt }, DeadLetters = letters.Name };
             StoredMessage job = await ReadAsync(place).ConfigureAwait(false);
             TopicStep[] publishes =
-                await letters.PrepareAsync(job, cause, listed?.Attempt, cancellation).ConfigureAwait(false);
+                await letters.PrepareAsync(job, cause, open?.Attempts, cancellation).ConfigureAwait(false);
             await ApplyAsync([ack, .. publishes]).ConfigureAwait(false);
         }
         catch (ChorusClientException)

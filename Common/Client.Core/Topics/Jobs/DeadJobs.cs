@@ -151,7 +151,10 @@ internal sealed class DeadJobs(
             Consumer = consumer,
             Partition = letter.Origin.Partition,
             Offset = letter.Origin.Offset,
+            HasKeyless = !letter.Message.HasKey,
         };
+        if (letter.Message.HasKey)
+            reopen.JobKey = letter.Message.Key;
         try
         {
             await UseAsync(letter, reopen).ConfigureAwait(false);

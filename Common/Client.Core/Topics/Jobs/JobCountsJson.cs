@@ -36,10 +36,17 @@ internal static class JobCountsJson
             {
                 ["held_keys"] = byKey.HeldKeys,
                 ["held_by"] = new JsonArray([.. byKey.Holders.Select(JsonOf)]),
+                ["jobs_per_key"] = Math.Max(1, byKey.JobsPerKey),
+                ["longest"] = new JsonArray([.. byKey.Longest.Select(JsonOf)]),
+                ["paused_keys"] = byKey.PausedKeys,
+                ["paused"] = new JsonArray([.. byKey.Paused.Select(JsonOf)]),
             };
         }
         return consumer;
     }
+
+    private static JsonObject JsonOf(KeyBacklog backlog) =>
+        new() { ["key"] = backlog.Key, ["jobs"] = backlog.Jobs, ["paused"] = backlog.Paused };
 
     private static JsonObject JsonOf(HoldingJob job)
     {

@@ -28,6 +28,7 @@ internal sealed class JobPages(TopicRequests requests)
     // Both have the oldest page first. Invariant: no lane is without pages.
     private readonly Queue<Page> _pages = [];
     private readonly Dictionary<Lane, List<Page>> _byLane = [];
+    private readonly KeyFollowers _followers = new();
     private long _bytes;
 
     /// <summary>The message of a job; null if it is no longer kept.</summary>
@@ -78,6 +79,8 @@ internal sealed class JobPages(TopicRequests requests)
                 continue;
             var page = new Page(lane, messages, reader.PageBytes + (messages.Count * MessageOverheadBytes));
             Keep(topic.Fifo && page.Bytes > shareBytes ? Shorten(page, shareBytes) : page);
+            if (topic.ByKey)
+                KeepFollowers(name, messages);
             return messages[0];
         }
         throw new TopicException(
@@ -112,6 +115,8 @@ internal sealed class JobPages(TopicRequests requests)
     {
         lock (_lock)
         {
+            if (_followers.Find(lane.Topic, topicId, (int)lane.Partition, offset) is { } follower)
+                return follower;
             if (!_byLane.TryGetValue(lane, out List<Page>? pages))
                 return null;
             for (int i = pages.Count - 1; i >= 0; i--)
@@ -126,6 +131,13 @@ internal sealed class JobPages(TopicRequests requests)
             }
             return null;
         }
+    }
+
+    private void KeepFollowers(string topic, List<StoredMessage> page)
+    {
+        List<StoredMessage> copies = KeyFollowers.CopyFrom(page);
+        lock (_lock)
+            _followers.Keep(topic, copies);
     }
 
     private void Keep(Page page)

@@ -4,7 +4,7 @@ using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Client;
 
-/// <summary>Why an attempt at a message has failed.</summary>
+/// <summary>Why an attempt at a message has failed, or that its handler has postponed it.</summary>
 /// <param name="Error">The exception.</param>
 /// <param name="IsFinal">Whether the message becomes a dead letter without more tries.</param>
 internal sealed record FailedAttempt(Exception Error, bool IsFinal)
@@ -26,6 +26,11 @@ internal sealed record FailedAttempt(Exception Error, bool IsFinal)
 
     /// <summary>False after an outage of the cluster, which says nothing about the message.</summary>
     public bool Counts { get; init; } = !TopicResponses.IsOutage(Error);
+
+    /// <summary>
+    /// After exactly this time the message comes again, without a lost try, an error or a warning. Null for a failure.
+    /// </summary>
+    public TimeSpan? Postponement { get; init; }
 
     /// <summary>A failure that no exception has caused.</summary>
     public static FailedAttempt Of(string cause) =>
@@ -292,6 +297,8 @@ internal sealed class JobRunner
 
         if (failure is null || job.Lost.IsCancellationRequested)
             job.Release(TimeSpan.Zero, usesAttempt: false);
+        else if (failure.Postponement is { } delay)
+            job.Release(delay, usesAttempt: false);
         else if (failure.IsFinal || (failure.Counts && job.IsLastTry))
             await GiveUpAsync(message, job, failure).ConfigureAwait(false);
         else

@@ -6,7 +6,7 @@ public enum JobStatus
     /// <summary>A worker has it.</summary>
     Running,
 
-    /// <summary>It has failed, and comes again after a delay.</summary>
+    /// <summary>It has failed or was postponed, and comes again after a delay.</summary>
     Delayed,
 
     /// <summary>It is due, and waits for a worker.</summary>

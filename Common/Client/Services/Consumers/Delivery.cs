@@ -45,6 +45,8 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
         Exception? malformed = Decode(message);
         if ((malformed ?? await TryAsync(message, stored, claim, released).ConfigureAwait(false)) is not { } error)
             return null;
+        if (error is PostponeException postponed)
+            return new FailedAttempt(error, IsFinal: false) { Postponement = postponed.Delay };
         TracedRequests.Fail(span, error.GetType().FullName);
         // Only the end of its own messages makes room, so waiting would never end.
         if (error is not RejectMessageException && TopicResponses.IsFull(error, context.Topic.Name)

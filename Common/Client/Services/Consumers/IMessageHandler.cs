@@ -7,7 +7,8 @@ public interface IMessageHandler<T>
     /// <summary>
     /// Handles a message. Returning commits it, and throwing makes it come again, so do not swallow errors. The calls
     /// for one partition come in order, and those for different partitions at the same time. Those of a shared consumer
-    /// have no order. See also <see cref="RetryAfterException"/> and <see cref="RejectMessageException"/>.
+    /// have no order. See also <see cref="PostponeException"/>, <see cref="RetryAfterException"/> and
+    /// <see cref="RejectMessageException"/>.
     /// </summary>
     /// <param name="message">May come again after a crash, so effects outside Chorus can happen twice.</param>
     /// <param name="effects">

@@ -14,6 +14,9 @@ internal sealed class PartitionWorker : IDisposable
     // The least first delay after a failure that uses no try, and so can repeat without end.
     private static readonly TimeSpan OutageDelay = TimeSpan.FromMilliseconds(100);
 
+    // A handler that keeps postponing by zero must not keep its thread.
+    private static readonly TimeSpan PostponementMin = TimeSpan.FromMilliseconds(1);
+
     private readonly ConsumerContext _context;
     private readonly PartitionReader _reader;
     private readonly OwnedPartition _partition;
@@ -113,7 +116,7 @@ internal sealed class PartitionWorker : IDisposable
             return;
         }
         int attempt = 1 + crashes;
-        for (int failures = 1, outages = 0; ; failures++)
+        for (int failures = 0, outages = 0; ;)
         {
             FailedAttempt? failure = watch.Suspects((ulong)message.Offset)
                 ? await TryMarkedAsync(message, attempt, claim, runsAlone: crashes > 0, released).ConfigureAwait(false)
@@ -121,6 +124,13 @@ internal sealed class PartitionWorker : IDisposable
             if (failure is null)
             {
                 _context.Health.Succeeded();
+                return;
+            }
+            if (failure.Postponement is { } postponement)
+            {
+                _context.Health.Clear(claim);
+                if (await TryAwaitAsync(RetrySchedule.Max(postponement, PostponementMin)).ConfigureAwait(false))
+                    continue;
                 return;
             }
             TopicResponses.ThrowIfRoleExcludesEffects(failure.Error);
@@ -131,19 +141,25 @@ internal sealed class PartitionWorker : IDisposable
                 await GiveUpAsync(message, claim, failure, attempt).ConfigureAwait(false);
                 return;
             }
-            TimeSpan delay = _retries.DelayAfter(failures, failure.Delay, Random.Shared.NextDouble());
+            TimeSpan delay = _retries.DelayAfter(++failures, failure.Delay, Random.Shared.NextDouble());
             if (counts)
                 attempt++;
             else
                 delay = RetrySchedule.Max(delay, WorkerOptions.DelayAfter(++outages, OutageDelay));
+            _context.Health.Retries(claim, message, delay, failure.Error);
+            if (!await TryAwaitAsync(delay).ConfigureAwait(false))
+                return;
+        }
+
+        // False if the partition is lost meanwhile.
+        async Task<bool> TryAwaitAsync(TimeSpan delay)
+        {
             // Operators name the message by the stored offset, which may lie in the hole before it.
             if (message.IsCompacted)
                 _partition.CommitLater((ulong)message.Offset);
-            _context.Health.Retries(claim, message, delay, failure.Error);
             using (_context.Activity?.BeginRetryDelay(message.Partition, delay))
                 await Task.Delay(delay, _context.Time, released).ConfigureAwait(false);
-            if (!claim.TryBegin())
-                return;
+            return claim.TryBegin();
         }
     }
 

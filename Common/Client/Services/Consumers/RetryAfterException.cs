@@ -3,7 +3,8 @@ using Chorus.Common.Protocol;
 namespace Chorus.Common.Client;
 
 /// <summary>
-/// A handler throws this to get its message again after a delay of its choice. The call counts as a try.
+/// A handler throws this to get its message again after a delay of its choice. The call counts as a try that has
+/// failed. If nothing was tried, throw <see cref="PostponeException"/>.
 /// </summary>
 public sealed class RetryAfterException : Exception
 {

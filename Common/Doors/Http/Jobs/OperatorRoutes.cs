@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Web;
+using Google.Protobuf;
 using Microsoft.AspNetCore.Http;
 using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
 
@@ -9,11 +10,14 @@ namespace Chorus.Doors;
 
 /// <summary>
 /// <c>GET /topic/NAME/consumer/NAME/jobs</c>, and <c>POST</c> to <c>pause</c>, <c>resume</c>, <c>retry</c>,
-/// <c>give-up</c>, <c>replay</c> and <c>discard</c>.
+/// <c>give-up</c>, <c>replay</c>, <c>discard</c> and <c>purge</c>.
 /// </summary>
 internal sealed class OperatorRoutes(TopicRequests requests, BodyBudget budget)
 {
     private const int ListedMax = 1_000;
+
+    // A long purge takes several requests, so that none runs into the timeout of a client or a proxy.
+    private static readonly TimeSpan PurgeTime = TimeSpan.FromSeconds(2);
 
     public Task ListAsync(HttpContext context) => AnswerAsync(context, async admin =>
     {
@@ -101,6 +105,18 @@ internal sealed class OperatorRoutes(TopicRequests requests, BodyBudget budget)
         return new JsonObject { ["discarded"] = 1 };
     });
 
+    public Task PurgeAsync(HttpContext context) => AnswerAsync(context, async admin =>
+    {
+        JsonFields fields =
+            await ReadAsync(context, "key", "key_base64", "discard", "dead_letters").ConfigureAwait(false);
+        ByteString key = fields.Bytes("key") ?? throw JsonFields.Invalid("key must name the key whose jobs are purged");
+        bool discards = fields.Boolean("discard") ?? false;
+        string letters = await DeadLettersOfAsync(context, admin, fields.Text("dead_letters")).ConfigureAwait(false);
+        KeyPurge purge = await admin.PlanPurgeAsync(key, letters).ConfigureAwait(false);
+        bool isDone = await purge.RunAsync(discards, PurgeTime).ConfigureAwait(false);
+        return new JsonObject { ["purged"] = purge.Count, ["more"] = !isDone };
+    });
+
     private static Task<DeadLetter> FindLetterAsync(DeadJobs jobs, JsonFields fields) =>
         jobs.FindAsync(PartitionOf(fields), RequiredOffsetOf(fields), fields.Integer("letter", 0, long.MaxValue));
 
@@ -126,8 +142,10 @@ internal sealed class OperatorRoutes(TopicRequests requests, BodyBudget budget)
 
     private Task PauseAsync(HttpContext context, bool pauses) => AnswerAsync(context, async admin =>
     {
-        await ReadAsync(context).ConfigureAwait(false);
-        await admin.PauseAsync(pauses).ConfigureAwait(false);
+        JsonFields fields = await ReadAsync(context, "key", "key_base64").ConfigureAwait(false);
+        fields.RefuseNull("key", "key_base64");
+        await (fields.Bytes("key") is { } key ? admin.PauseKeyAsync(key, pauses) : admin.PauseAsync(pauses))
+            .ConfigureAwait(false);
         return new JsonObject { ["paused"] = pauses };
     });
 

@@ -9,7 +9,9 @@ using JobAction = Chorus.Common.Protocol.JobReceipt.Types.Action;
 
 namespace Chorus.Doors;
 
-/// <summary><c>POST /topic/NAME/consumer/NAME/ack</c>, <c>release</c>, <c>extend</c> and <c>reject</c>.</summary>
+/// <summary>
+/// <c>POST /topic/NAME/consumer/NAME/ack</c>, <c>release</c>, <c>postpone</c>, <c>extend</c> and <c>reject</c>.
+/// </summary>
 internal sealed class SettleRoutes(KvClient store, TopicRequests requests, JobPages pages, BodyBudget budget)
 {
     private const string NoCause = "the worker has given no reason";
@@ -86,6 +88,16 @@ internal sealed class SettleRoutes(KvClient store, TopicRequests requests, JobPa
                 ? _refunds.Next(job, asked)
                 : RetrySchedule.Max(JobTimes.DelayAfter(receipt), _refunds.Next(job));
         }
+    }
+
+    public async Task PostponeAsync(HttpContext context)
+    {
+        Settlement request = await ReadAsync(context, "delay").ConfigureAwait(false);
+        TimeSpan delay = JobTimes.DelayOf(JobTimes.TextOf(request.Fields, "delay"))
+            ?? throw JsonFields.Invalid("delay must say for how long the jobs are postponed");
+        TopicResult result = await request.Queue
+            .SettleAsync(request.Receipts.Select(one => one.For(JobAction.Refund, delay))).ConfigureAwait(false);
+        await RespondAsync(context, result.Outcomes, needsOpenJobs: false).ConfigureAwait(false);
     }
 
     public async Task RejectAsync(HttpContext context)

@@ -17,8 +17,8 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
     private const long LookMicros = 2 * SecondMicros;
     private const long RemindMicros = 600 * SecondMicros;
 
-    // Of the jobs that hold up the partitions or the keys of a queue, the status names this many.
-    private const int HoldersMax = 3;
+    // Of each list of a queue's jobs or keys, the status names this many.
+    private const int NamedMax = 3;
 
     private readonly Dictionary<Consumer, Observation> _observed = [];
     private long _lookAtMicros;
@@ -89,9 +89,17 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
     private static JobCounts? CountsOf(JobQueue? queue)
     {
         JobCounts? counts = queue?.Describe();
-        while ((counts?.Fifo?.Holders ?? counts?.ByKey?.Holders) is { Count: > HoldersMax } holders)
-            holders.RemoveAt(holders.Count - 1);
+        Shorten(counts?.Fifo?.Holders);
+        Shorten(counts?.ByKey?.Holders);
+        Shorten(counts?.ByKey?.Paused);
+        Shorten(counts?.ByKey?.Longest);
         return counts;
+    }
+
+    private static void Shorten<T>(IList<T>? list)
+    {
+        while (list is { Count: > NamedMax })
+            list.RemoveAt(list.Count - 1);
     }
 
     // One job can hold up its partition while the others go on. But a partition that only waits for its turn is not
@@ -107,7 +115,8 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
             Job? head = queue.Find(position.Partition, position.Offset);
             bool isUnderWay = head is { Info.State: not JobState.Ready };
             bool hasWork = unfinished > (isUnderWay ? 1u : 0) || IsHeld(consumer, position);
-            hasWork &= !AwaitsBoundary(position, boundary);
+            bool isPostponed = head is { Info.State: JobState.Delayed } && !FifoOrder.HoldsUp(head.Info);
+            hasWork &= !isPostponed && !AwaitsBoundary(position, boundary);
             stalls[position.Partition].Note(
                 head is null ? allFinished : finished, hasWork && !queue.IsPaused, now, head?.Info.Offset);
         }
@@ -145,7 +154,7 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         }
         else if (consumer.Queue is { } queue)
         {
-            seen.UseStalls(1)[0].Note(consumer.FinishedCount, !isPaused && queue.WaitingCount > 0, now);
+            seen.UseStalls(1)[0].Note(consumer.FinishedCount, !isPaused && queue.NeedsWorkers, now);
             seen.NoteKeyHolders(isPaused ? null : queue.Keys?.Holders, now);
         }
         else

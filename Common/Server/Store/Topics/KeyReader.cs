@@ -9,7 +9,8 @@ namespace Chorus.Common.Store;
 
 /// <summary>
 /// Reads the messages of queues with order by key on the leader, and writes the hashes of their keys into the log,
-/// because <c>Apply</c> cannot read them. Each queue has one NOTE_KEYS under way. Needs the lock of the state.
+/// because <c>Apply</c> cannot read them. Each queue has one NOTE_KEYS under way, and beside it one UNPARK, so that a
+/// new message does not wait for the search of a backlog. Needs the lock of the state.
 /// </summary>
 internal sealed class KeyReader(
     ReplicaContext replica, TopicPort port, TopicState state, MessageStore store, TopicDisk disk, CleanerRoute route)
@@ -21,6 +22,9 @@ internal sealed class KeyReader(
 
     // What a key takes of its record if it has a range of its own, with room for the rest of the step.
     private const int RecordBytesPerKey = 64;
+
+    // The longest backlogs change all the time, and finding them takes a look at all backlogs.
+    private const int TicksBetweenLabels = 5;
 
     private readonly ExtentReader _reader = new(port.Storage);
     private readonly Dictionary<JobQueue, Progress> _progress = [];
@@ -43,9 +47,6 @@ internal sealed class KeyReader(
     /// <summary>Whether <see cref="Work"/> should be called again at once.</summary>
     public bool HasWork => _changed.Count > 0 && Leads && !replica.Time.HoldsWrites;
 
-    // Two full takes, so that workers have jobs while the next step is under way.
-    private static int OfferedEnough => JobRules.KeysPerStep / 2;
-
     private ulong KeysMax => (ulong)Math.Min(JobRules.KeysPerStep, replica.Log.PayloadBytesMax / RecordBytesPerKey);
 
     private bool Leads => replica.Node.Role == Role.Leader && replica.Applier.AppliedTerm == replica.Node.Term;
@@ -55,7 +56,7 @@ internal sealed class KeyReader(
     {
         foreach (JobQueue queue in topic.Queues)
         {
-            if (queue.Order == JobOrder.Key)
+            if (NeedsKeys(queue))
                 _changed.Add(queue);
         }
     }
@@ -73,20 +74,23 @@ internal sealed class KeyReader(
         }
         if (replica.Clock.MonotonicMicros >= _lookAtMicros)
             LookAtAll();
-        foreach (JobQueue queue in _changed)
+        foreach (JobQueue queue in _changed.Where(IsCurrent))
         {
             if (!_progress.TryGetValue(queue, out Progress? progress))
-                _progress[queue] = progress = new Progress();
-            if (progress.IsReading || progress.HasFailed || replica.Applier.AppliedIndex < progress.LastStep)
-                continue;
-            if (progress.Read is { } step)
-                progress.HasFailed = !TryAppend(step, progress);
-            else if (IsCurrent(queue))
-                Read(queue, progress);
-            progress.Read = null;
+                _progress[queue] = progress = new Progress(queue);
+            if (IsIdle(progress.NewKeys))
+                NoteKeys(queue, progress);
+            if (IsIdle(progress.Backlogs))
+                Unpark(queue, progress);
         }
         _changed.Clear();
     }
+
+    // A queue that has lost its order still needs its parked messages.
+    private static bool NeedsKeys(JobQueue queue) => queue.Order == JobOrder.Key || queue.Parked.Count > 0;
+
+    private static TopicStep StepOf(JobQueue queue, TopicStep.Types.Kind kind) =>
+        new() { Kind = kind, Topic = queue.Topic.Name, TopicId = queue.Topic.Id, Consumer = queue.Name };
 
     // Returns null if the page has none of the messages.
     private static KeyRange? KeysIn(IReadOnlyList<TopicBatch> batches, KeyPage page)
@@ -113,7 +117,8 @@ internal sealed class KeyReader(
         _lookAtMicros = replica.Clock.MonotonicMicros + ScaledLimits.Current.JobTickMicros;
         foreach ((JobQueue queue, Progress progress) in _progress)
         {
-            progress.HasFailed = false;
+            progress.NewKeys.HasFailed = false;
+            progress.Backlogs.HasFailed = false;
             if (IsCurrent(queue))
                 _changed.Add(queue);
             else
@@ -126,36 +131,60 @@ internal sealed class KeyReader(
             Note(topic);
     }
 
-    private bool IsCurrent(JobQueue queue) => queue.Order == JobOrder.Key
-        && state.Find(queue.Topic.Name)?.Consumers.GetValueOrDefault(queue.Name)?.Queue == queue;
+    private bool IsCurrent(JobQueue queue) =>
+        state.Find(queue.Topic.Name)?.Consumers.GetValueOrDefault(queue.Name)?.Queue == queue && NeedsKeys(queue);
 
-    private void Read(JobQueue queue, Progress progress)
+    private bool IsIdle(Reading reading) =>
+        reading is { IsReading: false, HasFailed: false } && replica.Applier.AppliedIndex >= reading.LastStep;
+
+    private void NoteKeys(JobQueue queue, Progress progress)
     {
-        List<KeyPage> pages = FindPages(queue, progress);
-        if (pages.Count == 0)
-            return;
-        var step = new TopicStep
+        Reading reading = progress.NewKeys;
+        List<KeyRange>? ranges = reading.TakeResult();
+        if (ranges is null)
         {
-            Kind = TopicStep.Types.Kind.NoteKeys,
-            Topic = queue.Topic.Name,
-            TopicId = queue.Topic.Id,
-            Consumer = queue.Name,
-        };
-        void ReadPages(PageBuilder scratch) =>
-            step.Keys.Add(pages.Select(page => KeysIn(page.Stored.Read(_reader, scratch), page)).OfType<KeyRange>());
-
-        // The thread of the files may be flushing, and a new job should not wait for that.
-        if (pages.TrueForAll(page => page.Stored.IsPlainAndCached))
-        {
-            ReadPages(_loopScratch);
-            progress.HasFailed = !TryAppend(step, progress);
-            return;
+            List<KeyPage> pages = FindPages(queue, progress);
+            if (pages.Count == 0)
+                return;
+            // The thread of the files may be flushing, and a new job should not wait for that.
+            if (!pages.TrueForAll(page => page.Stored.IsPlainAndCached))
+            {
+                BeginRead(queue, reading, pages);
+                return;
+            }
+            ranges = Read(pages, _loopScratch);
         }
-        progress.IsReading = true;
-        disk.Run(() => ReadPages(_filesScratch), _ =>
+        TopicStep step = StepOf(queue, TopicStep.Types.Kind.NoteKeys);
+        step.Keys.Add(ranges);
+        reading.HasFailed = ranges.Count == 0 || !TryAppend(step, reading);
+    }
+
+    private void Unpark(JobQueue queue, Progress progress)
+    {
+        Reading reading = progress.Backlogs;
+        if (reading.TakeResult() is { } ranges)
         {
-            progress.IsReading = false;
-            progress.Read = step;
+            TopicStep step = StepOf(queue, TopicStep.Types.Kind.Unpark);
+            step.Unparked.Add(progress.Scan.Match(ranges, Limit.RoomOfRuns(queue), (int)KeysMax));
+            reading.HasFailed = ranges.Count == 0 || (step.Unparked.Count > 0 && !TryAppend(step, reading));
+            if (!IsIdle(reading))
+                return;
+        }
+        if (queue.Parked.Low.Count > 0 && FindBacklogPages(queue, progress.Scan) is { Count: > 0 } pages)
+            BeginRead(queue, reading, pages);
+    }
+
+    private List<KeyRange> Read(List<KeyPage> pages, PageBuilder scratch) =>
+        [.. pages.Select(page => KeysIn(page.Stored.Read(_reader, scratch), page)).OfType<KeyRange>()];
+
+    private void BeginRead(JobQueue queue, Reading reading, List<KeyPage> pages)
+    {
+        List<KeyRange> ranges = [];
+        reading.IsReading = true;
+        disk.Run(() => ranges = Read(pages, _filesScratch), _ =>
+        {
+            reading.IsReading = false;
+            reading.Result = ranges;
             foreach (KeyPage page in pages.Where(page => page.Stored.IsDamaged))
                 store.NoteDamaged(page.Stored.File);
             _changed.Add(queue);
@@ -164,14 +193,53 @@ internal sealed class KeyReader(
 
     private List<KeyPage> FindPages(JobQueue queue, Progress progress)
     {
-        KeyOrder keys = queue.Keys!;
+        if (queue.Keys is not { } keys)
+            return [];
         if (keys.WithoutHash is { Info: var unknown })
             return [PageOf(queue, unknown.Partition, unknown.Offset, KeysMax)];
         List<KeyPage> pages = [];
-        if (keys.OfferedCount < OfferedEnough && Limit.HasRoom(queue))
+        if (Limit.ReadsOn(queue))
             AddUnread(queue, progress, pages);
-        if (keys.WithoutLabel is { Info: var holder })
-            pages.Add(PageOf(queue, holder.Partition, holder.Offset, count: 1) with { NeedsLabel = true });
+        if (FindUnlabeled(keys, progress) is { } place)
+            pages.Add(PageOf(queue, place.Partition, place.Offset, count: 1) with { NeedsLabel = true });
+        return pages;
+    }
+
+    // One in each step, because each may need a whole batch to be read.
+    private JobPlace? FindUnlabeled(KeyOrder keys, Progress progress)
+    {
+        long now = replica.Clock.MonotonicMicros;
+        if (keys is KeyTurns turns && progress.Unlabeled.Count == 0 && now >= progress.ListAtMicros)
+        {
+            progress.ListAtMicros = now + (TicksBetweenLabels * ScaledLimits.Current.JobTickMicros);
+            progress.Unlabeled = new Queue<JobPlace>(turns.Unlabeled);
+        }
+        while (progress.Unlabeled.TryDequeue(out JobPlace? place))
+        {
+            // The message may have been finished and trimmed since it was listed.
+            if (place.Offset >= progress.Queue.Topic.Partitions[place.Partition].First)
+                return place;
+        }
+        return keys.WithoutLabel is { Info: var holder }
+            ? new JobPlace { Partition = holder.Partition, Offset = holder.Offset }
+            : null;
+    }
+
+    private List<KeyPage> FindBacklogPages(JobQueue queue, BacklogScan scan)
+    {
+        List<KeyPage> pages = [];
+        int copiedBytes = 0;
+        foreach (MessageRange range in scan.Plan(Limit.RoomOfRuns(queue)))
+        {
+            Partition partition = queue.Topic.Partitions[range.Partition];
+            long messageBytes = 1 + (partition.Bytes / (long)(partition.End - partition.First));
+            int bytesMax = (int)Math.Min(messageBytes * (long)(range.Until - range.From), StepBytes);
+            var stored = StoredPage.Of(store, partition, range.From, bytesMax, _loopScratch);
+            pages.Add(new KeyPage(stored, range.Partition, range.From, range.Until));
+            copiedBytes += stored.CachedBytes ?? 0;
+            if (copiedBytes >= StepBytes)
+                break;
+        }
         return pages;
     }
 
@@ -205,15 +273,15 @@ internal sealed class KeyReader(
         return new KeyPage(stored, partition, from, from + count);
     }
 
-    private bool TryAppend(TopicStep step, Progress progress)
+    private bool TryAppend(TopicStep step, Reading reading)
     {
-        if (step.Keys.Count == 0 || !replica.Node.TransferTarget.IsNone
+        if (!replica.Node.TransferTarget.IsNone
             || route.AddRoute(TopicCommand.Write(step)) is not { } command
             || command.Length > replica.Log.PayloadBytesMax
             || !replica.Log.HasRoom(RecordHeader.SizeBytes + command.Length))
             return false;
-        progress.LastStep = replica.Proposals.Append(
-            RecordKind.Command, replica.Time.NowMicros, command, CommandVersions.SafeDefaults);
+        reading.LastStep =
+            replica.Proposals.Append(RecordKind.Command, replica.Time.NowMicros, command, step.Kind.Row()!.Version);
         return true;
     }
 
@@ -223,12 +291,31 @@ internal sealed class KeyReader(
         public bool NeedsLabel { get; init; }
     }
 
-    private sealed class Progress
+    private sealed class Progress(JobQueue queue)
+    {
+        public JobQueue Queue => queue;
+
+        public Reading NewKeys { get; } = new();
+
+        public Reading Backlogs { get; } = new();
+
+        public BacklogScan Scan { get; } = new(queue);
+
+        public int NextPartition { get; set; }
+
+        /// <summary>What is left of the last look at <see cref="KeyTurns.Unlabeled"/>.</summary>
+        public Queue<JobPlace> Unlabeled { get; set; } = [];
+
+        public long ListAtMicros { get; set; }
+    }
+
+    // The reads for one kind of step.
+    private sealed class Reading
     {
         public bool IsReading { get; set; }
 
         /// <summary>What the thread of the files has read. The loop can append it only in <see cref="Work"/>.</summary>
-        public TopicStep? Read { get; set; }
+        public List<KeyRange>? Result { private get; set; }
 
         /// <summary>Whether the last step could not be read or appended. The next look at all queues tries again.
         /// </summary>
@@ -236,6 +323,11 @@ internal sealed class KeyReader(
 
         public LogIndex LastStep { get; set; }
 
-        public int NextPartition { get; set; }
+        public List<KeyRange>? TakeResult()
+        {
+            List<KeyRange>? result = Result;
+            Result = null;
+            return result;
+        }
     }
 }

@@ -16,7 +16,10 @@ const KINDS = { ordered: "Ordered", shared: "Work queue", kafka: "Kafka group", 
 export const labelOf = (consumer) => consumer.group ?? consumer.consumer;
 
 /** Undefined unless it is a work queue with order. */
-export const orderOf = ({ fifo, order_by_key: byKey }) => (fifo && "FIFO queue") ?? (byKey && "queue in key order");
+export function orderOf({ fifo, order_by_key: byKey }) {
+  if (byKey) return byKey.jobs_per_key > 1 ? "queue with turns by key" : "queue in key order";
+  return fifo && "FIFO queue";
+}
 
 export const kindOf = (consumer) => orderOf(consumer) ?? KINDS[consumer.kind];
 

@@ -6,6 +6,7 @@ import { h, update } from "../lib/dom.js";
 import { whole } from "../lib/format.js";
 import { deleteConsumer, pauseButton, resetConsumer } from "../parts/consumer-actions.js";
 import { heldBadge, kindOf, labelOf, Trend, topicLink } from "../parts/consumers.js";
+import { keysCard } from "../parts/key-actions.js";
 import { badge, button, card, heading, link, meter, poll, soft } from "../parts/page.js";
 import { rowLink, table } from "../parts/table.js";
 
@@ -23,6 +24,7 @@ export function show(page) {
       heading(labelOf(consumer), { above: above(), badges, actions: actionsOf(page, consumer, refresh) }),
       h("div", { class: "charts" }, trend.lagChart(consumer), trend.finishedChart("Consumed")),
       consumer.order_by_key?.held_keys > 0 && heldKeysCard(consumer),
+      consumer.order_by_key && keysCard(page, consumer, refresh),
       partitionsCard(consumer),
       !consumer.jobs && membersCard(consumer),
     );

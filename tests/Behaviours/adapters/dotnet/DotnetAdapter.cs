@@ -182,6 +182,40 @@ internal sealed class DotnetAdapter
         await builder.Build().RunAsync();
     }
 
+    public async Task<QueueResult> QueueAsync(string topic, string consumer)
+    {
+        QueueDescription queue = (await QueueOf(topic, consumer).DescribeAsync())!;
+        return new QueueResult(
+            queue.Dead, queue.LongestBacklogs.ToDictionary(one => one.Key, one => one.Jobs),
+            queue.PausedKeys.ToDictionary(one => one.Key, one => one.Jobs));
+    }
+
+    public async Task<List<JobResult>> JobsAsync(string topic, string consumer) => await QueueOf(topic, consumer)
+        .ListJobsAsync()
+        .Select(job => new JobResult(AdapterServer.SnakeCase(job.Status), job.Offset, job.Attempt, job.Error))
+        .ToListAsync();
+
+    public Task RetryAsync(string topic, string consumer, long offset) => QueueOf(topic, consumer).RetryAsync(offset);
+
+    public Task GiveUpAsync(string topic, string consumer, long offset) => QueueOf(topic, consumer).GiveUpAsync(offset);
+
+    public Task ReplayAsync(string topic, string consumer, long offset) => QueueOf(topic, consumer).ReplayAsync(offset);
+
+    public Task DiscardAsync(string topic, string consumer, long offset) =>
+        QueueOf(topic, consumer).DiscardAsync(offset);
+
+    public Task PauseAsync(string topic, string consumer, string? key) =>
+        key is null ? QueueOf(topic, consumer).PauseAsync() : QueueOf(topic, consumer).PauseKeyAsync(key);
+
+    public Task ResumeAsync(string topic, string consumer, string? key) =>
+        key is null ? QueueOf(topic, consumer).ResumeAsync() : QueueOf(topic, consumer).ResumeKeyAsync(key);
+
+    public Task<long> PurgeKeyAsync(string topic, string consumer, string key, bool discard) =>
+        QueueOf(topic, consumer).PurgeKeyAsync(key, discard);
+
+    public Task SetJobsPerKeyAsync(string topic, string consumer, int count) =>
+        QueueOf(topic, consumer).SetJobsPerKeyAsync(count);
+
     public async Task ScheduleAsync(string topic, string value, string name, string at) =>
         await _store.Topic(topic).ScheduleAsync(value, TimerSchedule.At(Times.Parse(at)), name);
 
@@ -211,6 +245,8 @@ internal sealed class DotnetAdapter
         _ => TopicPosition.At(Times.Parse(text)),
     };
 
+    private WorkQueue QueueOf(string topic, string consumer) => _store.Topic(topic).Queue(consumer);
+
     private sealed class ConditionFailedException : Exception;
 
     private sealed record Jobs(int Count, string? Results)
@@ -225,17 +261,19 @@ internal sealed class DotnetAdapter
         {
             if (jobs.Results is { } topic)
                 effects.Publish(topic, job.Value);
-            if (job.Value.StartsWith("flaky", StringComparison.Ordinal) && job.Attempt == 1)
+            if (Begins("flaky") && job.Attempt == 1)
                 throw new IOException("flaky");
             lock (jobs)
             {
                 jobs.Finished.Add((job.Partition, job.Offset));
-                if (jobs.Finished.Count == jobs.Count)
+                if (jobs.Finished.Count == jobs.Count || Begins("later") || Begins("last"))
                     host.StopApplication();
             }
-            return job.Value.StartsWith("bad", StringComparison.Ordinal)
-                ? throw new RejectMessageException("bad")
-                : Task.CompletedTask;
+            if (Begins("later"))
+                throw new PostponeException(TimeSpan.FromHours(1));
+            return Begins("bad") ? throw new RejectMessageException("bad") : Task.CompletedTask;
+
+            bool Begins(string word) => job.Value.StartsWith(word, StringComparison.Ordinal);
         }
     }
 }

@@ -22,6 +22,8 @@ internal readonly struct ConsumerControl(TopicState state, Consumer consumer, To
             Fail(Failure.WrongKind, $"{Name} is a Kafka group, whose clients decide what they read; stop them instead"),
         (Kind.Claim or Kind.Reopen or Kind.EndFifo or Kind.EndByKey, null) =>
             Fail(Failure.WrongKind, $"{Name} is an ordered one"),
+        (Kind.PauseKey or Kind.ResumeKey or Kind.ClaimKey or Kind.SetJobsPerKey, not { Order: JobOrder.Key }) =>
+            Fail(Failure.WrongKind, JobOrder.Key.RefusalText(step.Topic, step.Consumer)),
         (Kind.Skip or Kind.Mark, not null) => Fail(Failure.WrongKind, $"{Name} is a shared one"),
         (Kind.Retry, _) when !step.HasOffset => null,
         (Kind.Retry or Kind.Claim, { } queue) => CheckJob(queue),
@@ -29,9 +31,16 @@ internal readonly struct ConsumerControl(TopicState state, Consumer consumer, To
             Fail(Failure.NoJob, $"{Name} stands at offset {Position.Offset}, not at {step.Offset}"),
         (Kind.Skip, _) => CheckSkip(),
         (Kind.Reopen, { } queue) => CheckReopen(queue),
-        (Kind.Unshare, { } queue) => CheckUnshare(queue),
+        (Kind.Unshare, { } queue) => CheckEndOfOrder(queue) ?? CheckUnshare(queue),
+        (Kind.EndByKey, { } queue) => CheckEndOfOrder(queue),
+        (Kind.PauseKey or Kind.ClaimKey, { } queue) => CheckPause(queue),
         _ => null,
     };
+
+    /// <summary>Refuses to take order by key from a queue that would then run the jobs of paused keys.</summary>
+    public static TopicReply? CheckEndOfOrder(JobQueue queue) => queue.KeyStates.Paused.Count == 0 ? null : Fail(
+        Failure.Fenced, $"consumer {queue.Name} of topic {queue.Topic.Name} has paused keys, which need order by key; "
+            + $"resume them first. Client consumer list {queue.Topic.Name} {queue.Name} names them");
 
     public void Apply(LogIndex index, long timeMicros, TopicResult result)
     {
@@ -45,6 +54,15 @@ internal readonly struct ConsumerControl(TopicState state, Consumer consumer, To
                 break;
             case Kind.Claim:
                 result.Jobs.Add(consumer.Queue!.Claim(step, index, timeMicros));
+                break;
+            case Kind.PauseKey or Kind.ResumeKey:
+                consumer.Queue!.Turns!.Pause(step.JobKey.Span, pauses: step.Kind == Kind.PauseKey);
+                break;
+            case Kind.ClaimKey:
+                consumer.Queue!.ClaimKey(step, index, timeMicros, result);
+                break;
+            case Kind.SetJobsPerKey:
+                consumer.Queue!.JobsPerKey = (int)step.Count;
                 break;
             case Kind.Skip:
                 Skip();
@@ -77,6 +95,8 @@ internal readonly struct ConsumerControl(TopicState state, Consumer consumer, To
         {
             null when step.Offset >= Partition.End => "does not exist",
             null when queue.IsUntaken(step.Partition, step.Offset) => "has not been handed out yet",
+            null when queue.Parked.MayHave(step.Partition, step.Offset) =>
+                "has not been handed out yet, is finished, or is a dead letter",
             null => "is finished, or a dead letter",
             { Info.State: JobState.Leased } when step.Kind == Kind.Retry => "is running",
             _ => null,
@@ -84,6 +104,16 @@ internal readonly struct ConsumerControl(TopicState state, Consumer consumer, To
         return obstacle is null
             ? null
             : Fail(Failure.NoJob, $"job {step.Offset} of partition {step.Partition} of {Name} {obstacle}");
+    }
+
+    private TopicReply? CheckPause(JobQueue queue)
+    {
+        if (state.PausedKeyCount < JobRules.PausedKeysMax
+            || queue.KeyStates.Find(MessageKeys.HashOfKey(step.JobKey.Span)) is { IsPaused: true })
+            return null;
+        return Fail(
+            Failure.Limit, $"a cluster can have {Plural.Grouped(JobRules.PausedKeysMax, "paused key")}, and a purge "
+                + "pauses its key too; resume some");
     }
 
     private TopicReply? CheckSkip()
@@ -107,14 +137,24 @@ internal readonly struct ConsumerControl(TopicState state, Consumer consumer, To
         string job = $"job {step.Offset} of partition {step.Partition}";
         if (step.Offset < Partition.First || step.Offset >= Partition.End)
             return Fail(Failure.WrongOffset, $"topic {step.Topic} no longer has the message of {job}");
-        if (queue.IsUntaken(step.Partition, step.Offset) || queue.Find(step.Partition, step.Offset) is not null)
+        if (queue.IsUntaken(step.Partition, step.Offset) || queue.Find(step.Partition, step.Offset) is not null
+            || IsParked(queue))
             return Fail(Failure.NoJob, $"{job} is already back in the queue; discard its dead letter");
-        if (!queue.HasRoom)
+        if (!queue.CanReopen)
         {
             return Fail(Failure.Limit, $"{Name} has no room for more jobs that run or wait for a retry; let its "
                 + "workers finish some, and try again");
         }
         return null;
+    }
+
+    // Only the key of a message tells whether it is parked. If the step does not name that, Unpark notices the job.
+    private bool IsParked(JobQueue queue)
+    {
+        if (!step.HasJobKey && !step.HasKeyless)
+            return false;
+        ulong keyHash = step.HasJobKey ? MessageKeys.HashOfKey(step.JobKey.Span) : MessageKeys.None;
+        return queue.Parked.Find(step.Partition, keyHash)?.Spans(step.Offset) == true;
     }
 
     private TopicReply? CheckUnshare(JobQueue queue)
@@ -124,8 +164,8 @@ internal readonly struct ConsumerControl(TopicState state, Consumer consumer, To
             return Fail(Failure.Fenced, $"{Name} has running jobs; stop its workers, and wait for the lease of any "
                 + "that has crashed");
         }
-        ConsumerPosition? mixed =
-            consumer.Info.Positions.FirstOrDefault(one => one.Untaken - one.Offset > one.OpenJobs);
+        ConsumerPosition? mixed = consumer.Info.Positions.FirstOrDefault(
+            one => one.Untaken - one.Offset > one.OpenJobs || queue.Parked.IsEstimated(one.Partition));
         return mixed is null ? null : Fail(
             Failure.WrongOffset, $"{Name} would repeat the jobs that it has finished after job {mixed.Offset} of "
                 + $"partition {mixed.Partition}; let that job finish, give it up, or accept the repeats with: Client "

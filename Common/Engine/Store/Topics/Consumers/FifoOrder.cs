@@ -102,13 +102,14 @@ internal readonly struct FifoOrder
         };
     }
 
-    /// <summary>Whether the oldest job of a partition has failed. One in its first attempt is the normal case.
+    /// <summary>
+    /// Whether the oldest job of a partition has failed. One that is in its first attempt, or was only postponed, is
+    /// the normal case.
     /// </summary>
     public static bool HoldsUp(TopicRecord.Types.Job job) => job.State switch
     {
         // Its attempts may have been refunded.
         _ when !job.Error.IsEmpty => true,
-        JobState.Delayed => true,
         JobState.Leased => job.Attempts > 1,
         _ => job.Attempts > 0,
     };

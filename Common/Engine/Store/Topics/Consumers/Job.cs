@@ -5,6 +5,9 @@ namespace Chorus.Common.KeyValue;
 /// <summary>A message that a shared consumer has handed out, and that is not finished.</summary>
 internal sealed class Job(TopicRecord.Types.Job info) : TopicEntry
 {
+    /// <summary>What a job of a queue with order by key takes of the memory quota, without its error.</summary>
+    public const int QuotaBytes = 512;
+
     // What the digest has encoded. A snapshot takes all jobs in one round of the loop, and must not encode them again.
     private byte[]? _encoded;
 

@@ -9,7 +9,7 @@ namespace Chorus.Common.KeyValue;
 
 /// <summary>
 /// The jobs of a shared consumer. It stores the open ones, which were taken and are not finished, and with order by key
-/// a look-ahead. In each partition, the consumer's offset is the floor, its oldest unfinished job.
+/// what it knows of the next ones. In each partition, the consumer's offset is the floor, its oldest unfinished job.
 /// </summary>
 internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
 {
@@ -44,10 +44,17 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     public IEnumerable<Job> Jobs => _byPartition.Values.SelectMany(jobs => jobs.Values);
 
     /// <summary>See <see cref="WaitingMessages"/>.</summary>
-    public WaitingMessages Waiting { get; } = new(state, topic, consumer.Info.Name);
+    public WaitingMessages Waiting => field ??= new(state, topic, Name, Parked);
 
-    /// <summary>What a snapshot has of it beside its consumer.</summary>
-    public IEnumerable<TopicEntry> Entries => Waiting.Entries.Concat(Jobs);
+    /// <summary>See <see cref="ParkedMessages"/>.</summary>
+    public ParkedMessages Parked => field ??= new(state, topic, Name, ShareOf);
+
+    /// <summary>See <see cref="KeyValue.KeyStates"/>.</summary>
+    public KeyStates KeyStates { get; } = new(state, topic, consumer.Info.Name);
+
+    /// <summary>What a snapshot has of it beside its consumer, in the order in which it must be loaded.</summary>
+    public IEnumerable<TopicEntry> Entries =>
+        KeyStates.Entries.Concat(Parked.Runs).Concat(Waiting.Entries).Concat(Jobs);
 
     /// <summary>Those whose last download has failed, in no order. They use no attempts, so they never die.</summary>
     public IReadOnlyCollection<Job> Undelivered => _undelivered;
@@ -69,11 +76,21 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     /// <summary>Whether another job may be opened.</summary>
     public bool HasRoom => Room > 0;
 
+    /// <summary>Whether a REOPEN may add a job. The leader cannot keep those within the memory quota.</summary>
+    public bool CanReopen => Turns is null ? HasRoom : OpenCount < JobRules.AllOpenJobsMax;
+
     /// <summary>Whether new jobs wait because too many are open.</summary>
-    public bool IsCrowded => Room <= 0 && CountUntaken() > 0;
+    public bool IsCrowded => Turns is { } turns
+        ? turns.AreKeylessCrowded || (Room <= 0 && turns.CountOffered(withSuspects: false) > 0)
+        : Room <= 0 && CountUntaken() > 0;
 
     /// <summary>The jobs that neither run nor are delayed.</summary>
     public long WaitingCount => _ready.Count + _suspects.Count + CountUntaken();
+
+    /// <summary>Whether jobs wait for a worker, and not only for the end of their key's delay or pause.</summary>
+    public bool NeedsWorkers => Turns is { } turns && !HasLeases
+        ? turns.CountOffered(withSuspects: true) + UnreadCount > 0
+        : WaitingCount > 0;
 
     public bool IsPaused => consumer.Info.Paused;
 
@@ -83,10 +100,27 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         get => consumer.Info.Shared.Order();
         set
         {
+            if (consumer.Info.Shared.ByKey != (value == JobOrder.Key))
+                state.KeyedJobCount += value == JobOrder.Key ? OpenCount : -OpenCount;
             consumer.Info.Shared.Fifo = value == JobOrder.Partition;
             consumer.Info.Shared.ByKey = value == JobOrder.Key;
-            if (value != JobOrder.Key)
-                _keys = null;
+            if (value == JobOrder.Key)
+                return;
+            _keys = null;
+            consumer.Info.Shared.JobsPerKey = 0;
+            KeyStates.Clear();
+        }
+    }
+
+    /// <summary>With order by key, how many jobs of a key may be open. The caller of the setter tells the digest.
+    /// </summary>
+    public int JobsPerKey
+    {
+        get => Math.Max(1, (int)consumer.Info.Shared.JobsPerKey);
+        set
+        {
+            consumer.Info.Shared.JobsPerKey = value == 1 ? 0 : (uint)value;
+            _keys = null;
         }
     }
 
@@ -94,7 +128,20 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     public bool IsFifo => consumer.Info.Shared.Fifo;
 
     /// <summary>Null unless it has order by key.</summary>
-    public KeyOrder? Keys => consumer.Info.Shared.ByKey ? _keys ??= new KeyOrder(this) : null;
+    public KeyOrder? Keys
+    {
+        get
+        {
+            if (!consumer.Info.Shared.ByKey)
+                return null;
+            return _keys = KeysTakeTurns
+                ? _keys as KeyTurns ?? new KeyTurns(this)
+                : _keys as OldestFirst ?? new OldestFirst(this);
+        }
+    }
+
+    /// <summary>Null unless it has order by key, and command version 11 is switched on.</summary>
+    public KeyTurns? Turns => consumer.Info.Shared.ByKey && KeysTakeTurns ? (KeyTurns)Keys! : null;
 
     /// <summary>The messages that it has neither handed out nor looked at.</summary>
     public long UnreadCount
@@ -113,8 +160,13 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         topic.Boundaries.Count == 0 ? null : topic.Boundaries.NextFor([.. Positions.Select(one => one.Untaken)]);
 
     /// <summary>Whether the leader has yet to read keys that may bring jobs.</summary>
-    public bool AwaitsKeys => Keys is { } keys && !IsPaused
-        && (keys.WithoutHash is not null || (HasRoom && Waiting.Count <= JobRules.LookAhead && UnreadCount > 0));
+    public bool AwaitsKeys => !IsPaused && Keys switch
+    {
+        { WithoutHash: not null } => true,
+        OldestFirst => HasRoom && Waiting.Count <= JobRules.LookAhead && UnreadCount > 0,
+        KeyTurns when UnreadCount > 0 => true,
+        _ => Parked.Low.Count > 0,
+    };
 
     /// <summary>Which partitions have jobs with a lease.</summary>
     public PartitionLeases Leases { get; } = new();
@@ -126,14 +178,30 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
 
     private RepeatedField<ConsumerPosition> Positions => consumer.Info.Positions;
 
-    // How many new jobs may be opened.
-    private int Room =>
-        Math.Max(0, Math.Min(JobRules.OpenJobsMax - OpenCount, JobRules.AllOpenJobsMax - state.JobCount));
+    private bool KeysTakeTurns => state.Rules.KeysTakeTurns;
 
-    // What a take may hand out, unless this is a FIFO queue.
-    private RetryLines Retries => Keys?.Retries ?? new RetryLines(_ready, _suspects);
+    // How many new jobs may be opened. Where keys take turns, how many jobs may be leased: the leader keeps the others
+    // within the memory quota, by the keys that it reads.
+    private int Room
+    {
+        get
+        {
+            if (Turns is not null)
+                return Math.Max(0, JobRules.OpenJobsMax - _leased.Count);
+            int limitedJobs = state.JobCount - (KeysTakeTurns ? state.KeyedJobCount : 0);
+            return Math.Max(0, Math.Min(JobRules.OpenJobsMax - OpenCount, JobRules.AllOpenJobsMax - limitedJobs));
+        }
+    }
 
-    private long NewJobCount => Math.Min(Keys?.OfferedCount ?? CountUntaken(), Room);
+    // What a take may hand out, unless this is a FIFO queue or its keys take turns.
+    private RetryLines Retries => (Keys as OldestFirst)?.Retries ?? new RetryLines(_ready, _suspects);
+
+    private long NewJobCount =>
+        Math.Min((Keys as OldestFirst)?.OfferedCount ?? Waiting.Count + (MayTakeUnread ? UnreadCount : 0), Room);
+
+    // A run has all messages of its key between two offsets. If the queue took later ones and then got order by key
+    // again, the run would grow over those, and they would be handed out twice.
+    private bool MayTakeUnread => Parked.Count == 0;
 
     private bool HandsOutNothing => IsPaused || Keys?.WithoutHash is not null;
 
@@ -143,7 +211,26 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     /// <summary>The first message of a partition that counts in <see cref="UnreadCount"/>.</summary>
     public ulong UntakenOf(Partition partition) => Positions[partition.Number].Untaken;
 
-    /// <summary>Whether a message is still to be handed out for the first time.</summary>
+    /// <summary>How many messages of a key may wait in a partition before the next ones are parked.</summary>
+    /// <remarks>The keys divide the look-ahead. Each needs enough to go on while the leader finds more.</remarks>
+    public int ShareOf(ulong keyHash)
+    {
+        ScaledLimits limits = ScaledLimits.Current;
+        if (keyHash == MessageKeys.None)
+            return Math.Max(limits.KeyShareMin, JobRules.KeysPerStep / topic.Partitions.Length);
+        int keys = Math.Max(1, Math.Max(KeyStates.Count, Parked.RunCount));
+        return Math.Max(2 * JobsPerKey, Math.Clamp(JobRules.LookAhead / keys, limits.KeyShareMin, limits.KeyShareMax));
+    }
+
+    /// <summary>Gives out the place at the back of the line of keys.</summary>
+    public ulong NextTurn()
+    {
+        consumer.Info.Shared.LastTurn++;
+        state.Digest.Change(consumer);
+        return consumer.Info.Shared.LastTurn;
+    }
+
+    /// <summary>Whether a message is still to be handed out for the first time, unless it is parked.</summary>
     public bool IsUntaken(uint partition, ulong offset) =>
         offset >= Positions[(int)partition].Untaken || Waiting.Contains(partition, offset);
 
@@ -152,6 +239,8 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     {
         if (HandsOutNothing)
             return 0;
+        if (Turns is { } turns)
+            return Math.Min(turns.CountOffered(withSuspects), Room);
         if (IsFifo)
             return Fifo.CountAvailable(withSuspects, Room);
         return Retries.Count(withSuspects) + NewJobCount;
@@ -197,6 +286,11 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
             TakeInOrder(step, index, dueMicros, result);
             return;
         }
+        if (Turns is { } turns)
+        {
+            TakeInTurns(turns, step, index, dueMicros, result);
+            return;
+        }
         bool takesSuspect = step.TakesSuspect;
 
         // Takes stay with a partition for a moment, so that workers need few pages.
@@ -240,28 +334,54 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
                 {
                     position.Untaken++;
                     position.OpenJobs++;
-                    Waiting.Add(range.Partition, message);
-                    keys.Add(range.Partition, message);
+                    Admit(keys, range.Partition, message);
                 }
                 else if (Find(range.Partition, message.Offset) is { } job)
                 {
                     NoteKey(job, message.KeyHash, range);
                 }
+                if (range.HasLabel)
+                    Turns?.SetLabel(message.KeyHash, range.Label);
             }
         }
         state.Digest.Change(consumer);
     }
 
-    /// <summary>Carries out a CLAIM.</summary>
-    public TakenJob Claim(TopicStep step, LogIndex index, long timeMicros)
+    /// <summary>Carries out an UNPARK. A late one can only be incomplete or needless, as for a NOTE_KEYS.</summary>
+    public void Unpark(TopicStep step)
     {
-        Job job = Find(step.Partition, step.Offset)!;
-        // As a take whose worker stops, so that the job loses nothing if the operator's command ends here.
-        if (!job.Info.Excused)
-            job.Info.Attempts++;
-        job.Info.Excused = true;
-        return Lease(job, index, Deadline(timeMicros, step.LeaseMs));
+        foreach (UnparkedMessages found in step.Unparked)
+        {
+            if (Parked.Find(found.Partition, found.KeyHash) is { } run && run.Info.First == found.From)
+                Unpark(run, [.. found.Offsets.Where(run.Spans)]);
+        }
     }
+
+    /// <summary>Carries out a CLAIM_KEY.</summary>
+    public void ClaimKey(TopicStep step, LogIndex index, long timeMicros, TopicResult result)
+    {
+        KeyTurns turns = Turns!;
+        if (turns.Find(MessageKeys.HashOfKey(step.JobKey.Span)) is { } key)
+        {
+            Job[] open = [.. key.Open.Where(job => IsMeant(job.Info.Partition, job.Info.Offset)).Take((int)step.Count)];
+            result.Jobs.Add(open.Select(job => Claim(job, step, index, timeMicros)));
+            while (result.Jobs.Count < step.Count && key.OldestLane(IsOfLaneMeant) is { Waiting.Count: > 0 } lane)
+                result.Jobs.Add(Claim(Open(key, lane), step, index, timeMicros));
+            result.HasMore = result.Jobs.Count > 0 || key.OldestLane(IsOfLaneMeant) is not null;
+        }
+        // Any message whose key the leader has yet to read may have this one.
+        result.HasMore |= turns.WithoutHash is not null || Positions.Any(
+            one => one.Untaken < topic.Partitions[one.Partition].End && IsMeant(one.Partition, one.Untaken));
+        turns.SetPurging(step.JobKey.Span, result.HasMore);
+
+        bool IsMeant(uint partition, ulong offset) => partition < step.Ends.Count && offset < step.Ends[(int)partition];
+
+        bool IsOfLaneMeant(KeyLane lane) => IsMeant(lane.Partition, lane.Head);
+    }
+
+    /// <summary>Carries out a CLAIM.</summary>
+    public TakenJob Claim(TopicStep step, LogIndex index, long timeMicros) =>
+        Claim(Find(step.Partition, step.Offset)!, step, index, timeMicros);
 
     /// <summary>Carries out a RETRY, and returns the number of its jobs.</summary>
     public uint Retry(TopicStep step, long timeMicros)
@@ -273,6 +393,8 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         long dueMicros = step.HasOffset ? Math.Min(timeMicros, FirstDeadline(_ready) - 1) : timeMicros;
         foreach (Job job in jobs)
             Move(job, JobState.Ready, dueMicros);
+        if (step.HasOffset && jobs[0].Info.HasKeyHash)
+            Turns?.MoveToFront(jobs[0].Info.KeyHash);
         return (uint)jobs.Length;
     }
 
@@ -293,10 +415,25 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     public IEnumerable<Job> JobsOf(ConsumerPosition position) =>
         _byPartition.GetValueOrDefault(position.Partition)?.Values ?? Enumerable.Empty<Job>();
 
-    /// <summary>The open jobs for a query, without their errors, which would make the response too long.</summary>
+    /// <summary>A page of open jobs for a query, without their errors, which would make it too long.</summary>
+    /// <param name="from">See <see cref="TopicQuery.JobsFrom"/>; null: the first page.</param>
     /// <param name="takenBy">See <see cref="TopicQuery.TakenBy"/>; 0: all.</param>
-    public IEnumerable<TopicRecord.Types.Job> List(ulong takenBy = 0) =>
-        Jobs.Where(job => takenBy == 0 || job.Info.Receipt == takenBy).Select(job => Listed(job, ByteString.Empty));
+    public OpenJobs List(JobPlace? from = null, ulong takenBy = 0)
+    {
+        (uint, ulong) first = (from?.Partition ?? 0, from?.Offset ?? 0);
+        var page = new OpenJobs();
+        foreach (Job job in Jobs.SkipWhile(job => (job.Info.Partition, job.Info.Offset).CompareTo(first) < 0))
+        {
+            if (page.Jobs.Count == JobRules.ListedMax)
+            {
+                page.Next = new JobPlace { Partition = job.Info.Partition, Offset = job.Info.Offset };
+                break;
+            }
+            if (takenBy == 0 || job.Info.Receipt == takenBy)
+                page.Jobs.Add(Listed(job, ByteString.Empty));
+        }
+        return page;
+    }
 
     /// <summary>Some of them with their errors.</summary>
     public IEnumerable<TopicRecord.Types.Job> ListErrors(IEnumerable<JobReceipt> places) =>
@@ -377,6 +514,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     {
         foreach (ConsumerPosition position in Positions)
             CloseBefore(position, ulong.MaxValue);
+        KeyStates.Clear();
     }
 
     /// <summary>Ends all leases, which workers of the cluster before a restore have held.</summary>
@@ -430,13 +568,53 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     // it is unread. A key that is held up then holds up no other across the boundary either.
     private ulong UntilOfLookAhead(ConsumerPosition position)
     {
-        ulong room = (ulong)Math.Max(0, JobRules.LookAhead + JobRules.KeysPerStep - Waiting.Count);
+        int waiting = KeysTakeTurns ? 0 : Waiting.Count;
+        ulong room = (ulong)Math.Max(0, JobRules.LookAhead + JobRules.KeysPerStep - waiting);
         ulong end = Math.Min(topic.Partitions[position.Partition].End, position.Untaken + room);
         return Math.Min(end, UnreadBoundary.EndOf((int)position.Partition));
     }
 
+    private void Admit(KeyOrder keys, uint partition, WaitingMessage message)
+    {
+        if (keys is KeyTurns turns)
+        {
+            turns.Admit(partition, message);
+            return;
+        }
+        Waiting.Add(partition, message);
+        keys.Add(partition, message);
+    }
+
+    // The last offset remains the first of the run, so that the floor stays exact. Unless it ends the run.
+    private void Unpark(ParkedRun run, ReadOnlySpan<ulong> offsets)
+    {
+        if (offsets.IsEmpty)
+            return;
+        KeyTurns? turns = Turns;
+        ConsumerPosition position = Positions[(int)run.Info.Partition];
+        bool isFloor = position.Offset == run.Info.First;
+        bool endsRun = offsets[^1] == run.Info.Last;
+        position.OpenJobs -= endsRun ? Parked.Remove(run) : Parked.Advance(run, offsets[^1], (uint)offsets.Length - 1);
+        foreach (ulong offset in endsRun ? offsets : offsets[..^1])
+        {
+            // After a reset, a REOPEN that names no key may have opened a parked message.
+            if (Find(position.Partition, offset) is not null)
+                continue;
+            var message = new WaitingMessage(offset, run.Info.KeyHash);
+            position.OpenJobs++;
+            Waiting.Add(position.Partition, message);
+            turns?.Add(position.Partition, message);
+        }
+        turns?.NoteRun(run);
+        if (isFloor)
+            UpdateFloor(position);
+        state.Digest.Change(consumer);
+    }
+
     private void NoteKey(Job job, ulong keyHash, KeyRange range)
     {
+        if (!job.Info.HasKeyHash)
+            Turns?.Join(keyHash);
         Exit(job);
         job.Info.KeyHash = keyHash;
         if (range.HasLabel)
@@ -446,8 +624,8 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         state.Digest.Change(job);
     }
 
-    private bool HasNewJob(ConsumerPosition position) => Keys?.Offers(position.Partition)
-        ?? (position.Untaken < topic.Partitions[position.Partition].End
+    private bool HasNewJob(ConsumerPosition position) => (Keys as OldestFirst)?.Offers(position.Partition)
+        ?? ((MayTakeUnread && position.Untaken < topic.Partitions[position.Partition].End)
             || Waiting.OldestOf(position.Partition) is not null);
 
     // While new jobs wait, retries get at most every second job, and half of the workers: they often fail slowly.
@@ -456,6 +634,30 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         if (consumer.Info.Shared.TookRetry)
             return false;
         return _leasedRetries <= _leased.Count - _leasedRetries;
+    }
+
+    // Retries have a line of their own. In a single line, thousands of keys that fail slowly would occupy all workers.
+    private void TakeInTurns(KeyTurns turns, TopicStep step, LogIndex index, long dueMicros, TopicResult result)
+    {
+        bool takesSuspect = step.TakesSuspect;
+        int count = Math.Min((int)step.Count, Room);
+        while (result.Jobs.Count < count)
+        {
+            bool hasSuspect = takesSuspect && turns.FirstIn(TurnLine.Suspects) is not null;
+            TurnLine line = hasSuspect ? TurnLine.Suspects : TurnLine.Retries;
+            if (turns.FirstIn(line) is null || (turns.FirstIn(TurnLine.Untried) is not null && !IsTurnOfRetry()))
+                line = TurnLine.Untried;
+            if (turns.FirstIn(line) is not { } key)
+                break;
+            Job job = key.ReadyIn(line) ?? Open(key, key.NextLane()!);
+            takesSuspect &= !job.IsSuspect;
+            if (turns.SharesKey(job))
+                VoidReceipts(Leases.LapsedWith(key.Hash));
+            result.Jobs.Add(HandOut(job, isRetry: line != TurnLine.Untried, index, dueMicros));
+            turns.MoveToBack(key);
+        }
+        TakenCount += result.Jobs.Count;
+        result.HasMore = CountAvailable(withSuspects: false) > 0;
     }
 
     // The partitions take turns, whether their next job is a retry or a new one.
@@ -515,6 +717,15 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
             state.Digest.Change(consumer);
         }
         return Lease(job, index, dueMicros);
+    }
+
+    private TakenJob Claim(Job job, TopicStep step, LogIndex index, long timeMicros)
+    {
+        // As a take whose worker stops, so that the job loses nothing if the operator's command ends here.
+        if (!job.Info.Excused)
+            job.Info.Attempts++;
+        job.Info.Excused = true;
+        return Lease(job, index, Deadline(timeMicros, step.LeaseMs));
     }
 
     private TakenJob Lease(Job job, LogIndex index, long dueMicros)
@@ -579,7 +790,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         state.JobErrorBytes = otherBytes + job.Info.Error.Length;
     }
 
-    private long CountUntaken() => UnreadCount + Waiting.Count;
+    private long CountUntaken() => UnreadCount + Waiting.Count + Parked.Count;
 
     private ulong CountDeadLetters()
     {
@@ -628,20 +839,40 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
             _byPartition[job.Info.Partition] = jobs = [];
         if (!jobs.TryAdd(job.Info.Offset, job))
             return false;
-        state.JobCount++;
+        CountJobs(change: 1);
         return true;
+    }
+
+    private void CountJobs(int change)
+    {
+        state.JobCount += change;
+        if (Order == JobOrder.Key)
+            state.KeyedJobCount += change;
     }
 
     // Opens the next new job of a partition.
     private Job Open(ConsumerPosition position)
     {
         WaitingMessage message;
-        if (Keys is { } keys)
+        if (Keys is OldestFirst keys)
             message = keys.TakeMessage(position.Partition, Waiting);
         else if (Waiting.OldestOf(position.Partition) is { } oldest)
             message = new WaitingMessage(oldest, Waiting.Remove(position.Partition, oldest));
         else
             return Open(position, position.Untaken++);
+        return Open(position, message);
+    }
+
+    // Opens the oldest waiting message of a key's lane.
+    private Job Open(KeyWork key, KeyLane lane)
+    {
+        ulong offset = lane.Head;
+        key.RemoveWaiting(lane.Partition, offset);
+        return Open(Positions[(int)lane.Partition], new WaitingMessage(offset, Waiting.Remove(lane.Partition, offset)));
+    }
+
+    private Job Open(ConsumerPosition position, WaitingMessage message)
+    {
         // The position has counted it since it began to wait.
         position.OpenJobs--;
         Job job = Open(position, message.Offset);
@@ -678,22 +909,33 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         Exit(job);
         _byPartition[position.Partition].Remove(job.Info.Offset);
         position.OpenJobs--;
-        state.JobCount--;
+        CountJobs(change: -1);
         state.JobErrorBytes -= job.Info.Error.Length;
         state.Digest.Remove(job);
+        if (job.Info.HasKeyHash)
+            Turns?.NoteLoss(job.Info.KeyHash);
         state.Digest.Change(consumer);
     }
 
     private ulong CloseBefore(ConsumerPosition position, ulong offset)
     {
+        KeyTurns? turns = Turns;
         Job[] jobs = [.. JobsOf(position).TakeWhile(job => job.Info.Offset < offset)];
         foreach (Job job in jobs)
             Close(job, position);
-        int waiting = Waiting.RemoveBefore(position.Partition, offset);
-        position.OpenJobs -= (uint)waiting;
-        if (waiting > 0)
+        WaitingMessage[] waiting = Waiting.RemoveBefore(position.Partition, offset);
+        foreach (WaitingMessage message in waiting)
+            turns?.Drop(position.Partition, message);
+        if (waiting.Length > 0 && turns is null)
             _keys = null;
-        return (ulong)(jobs.Length + waiting);
+        uint untaken = (uint)waiting.Length;
+        foreach (ParkedRun run in Parked.Before(position.Partition, offset))
+        {
+            untaken += Parked.Cut(run, offset);
+            turns?.NoteRun(run);
+        }
+        position.OpenJobs -= untaken;
+        return (ulong)jobs.Length + untaken;
     }
 
     private void UpdateFloor(ConsumerPosition position)
@@ -701,6 +943,8 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         Job? oldest = JobsOf(position).FirstOrDefault();
         position.Offset = Math.Min(
             oldest?.Info.Offset ?? position.Untaken, Waiting.OldestOf(position.Partition) ?? position.Untaken);
+        if (Parked.OldestOf(position.Partition) is { } parked)
+            position.Offset = Math.Min(position.Offset, parked);
         state.Digest.Change(consumer);
     }
 }

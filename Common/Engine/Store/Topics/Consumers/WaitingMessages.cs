@@ -6,10 +6,10 @@ namespace Chorus.Common.KeyValue;
 internal readonly record struct WaitingMessage(ulong Offset, ulong KeyHash);
 
 /// <summary>
-/// The look-ahead of a queue: the messages below <see cref="ConsumerPosition.Untaken"/> that are neither open nor
-/// finished. Only order by key adds any. A queue that has lost that setting hands them out before other new jobs.
+/// The look-ahead of a queue: the messages below <see cref="ConsumerPosition.Untaken"/> that are neither open, parked
+/// nor finished. Only order by key adds any. A queue that has lost that setting hands them out before other new jobs.
 /// </summary>
-internal sealed class WaitingMessages(TopicState state, Topic topic, string consumer)
+internal sealed class WaitingMessages(TopicState state, Topic topic, string consumer, ParkedMessages parked)
 {
     // Neighbouring messages share a record of the snapshot, which the digest encodes again after each change.
     private const int OffsetsPerRecord = 128;
@@ -40,7 +40,7 @@ internal sealed class WaitingMessages(TopicState state, Topic topic, string cons
 
     public bool Contains(uint partition, ulong offset) => Find(partition, offset)?.IndexOf(offset) >= 0;
 
-    /// <summary>Adds one, which must be newer than the others of its partition.</summary>
+    /// <summary>Adds one that is not there.</summary>
     public void Add(uint partition, WaitingMessage message)
     {
         if (!_records.TryGetValue(partition, out SortedDictionary<ulong, Record>? records))
@@ -52,6 +52,7 @@ internal sealed class WaitingMessages(TopicState state, Topic topic, string cons
             Charge(RecordBytes);
         }
         record.Add(message);
+        parked.CountWaiting(partition, message.KeyHash, change: 1);
         Count++;
         Charge(MessageBytes);
         state.Digest.Change(record);
@@ -62,6 +63,7 @@ internal sealed class WaitingMessages(TopicState state, Topic topic, string cons
     {
         Record record = Find(partition, offset)!;
         ulong keyHash = record.Remove(offset);
+        parked.CountWaiting(partition, keyHash, change: -1);
         Count--;
         Charge(-MessageBytes);
         if (record.Messages.Count > 0)
@@ -75,13 +77,13 @@ internal sealed class WaitingMessages(TopicState state, Topic topic, string cons
         return keyHash;
     }
 
-    /// <summary>Removes those of a partition before an offset, and returns their number.</summary>
-    public int RemoveBefore(uint partition, ulong offset)
+    /// <summary>Removes those of a partition before an offset, and returns them.</summary>
+    public WaitingMessage[] RemoveBefore(uint partition, ulong offset)
     {
         WaitingMessage[] older = [.. Of(partition).TakeWhile(message => message.Offset < offset)];
         foreach (WaitingMessage message in older)
             Remove(partition, message.Offset);
-        return older.Length;
+        return older;
     }
 
     /// <summary>Takes a record of a snapshot; false if it is malformed.</summary>
@@ -117,7 +119,7 @@ internal sealed class WaitingMessages(TopicState state, Topic topic, string cons
 
         public void Add(WaitingMessage message)
         {
-            Messages.Add(message);
+            Messages.Insert(~IndexOf(message.Offset), message);
             _encoded = null;
         }
 

@@ -123,4 +123,7 @@ internal readonly struct ReplayRules(byte version)
 
     /// <summary>A partition keeps the offset of a TRIM that purges.</summary>
     public bool RemembersPurges { get; init; } = version >= CommandVersions.Purges;
+
+    /// <summary>The keys of a queue take turns, their backlogs are parked, and memory limits their open jobs.</summary>
+    public bool KeysTakeTurns { get; init; } = version >= CommandVersions.KeyTurns;
 }

@@ -94,6 +94,9 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             case Kind.NoteKeys:
                 QueueOf(topic, step).NoteKeys(step);
                 break;
+            case Kind.Unpark:
+                QueueOf(topic, step).Unpark(step);
+                break;
             case Kind.Wake:
                 QueueOf(topic, step).Wake(timeMicros, step.SparesLeases);
                 break;

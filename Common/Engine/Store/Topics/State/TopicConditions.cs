@@ -142,7 +142,8 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
     private static TopicReply NoQueue(Topic topic, TopicStep step) =>
         new(NoConsumer(step)) { Results = { new TopicResult { TopicId = topic.Epoch } } };
 
-    private static bool NeedsQueue(Kind kind) => kind is Kind.Settle or Kind.Wake or Kind.NoteKeys || kind.IsTake();
+    private static bool NeedsQueue(Kind kind) =>
+        kind is Kind.Settle or Kind.Wake or Kind.NoteKeys or Kind.Unpark || kind.IsTake();
 
     // Whether the step fits a consumer that is ordered, or one that is shared.
     private static TopicReply? CheckKind(Topic topic, TopicStep step)
@@ -157,6 +158,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
             (Kind.Reset or Kind.DeleteConsumer, { HasLeases: true }) => Fail(
                 Failure.Fenced, $"consumer {step.Consumer} has running jobs; stop its workers, and wait for the lease "
                     + "of any that has crashed"),
+            (Kind.ShareFifo, { } queue) when step.Converts => ConsumerControl.CheckEndOfOrder(queue),
             (_, null) when step.Kind.IsShare() && step.Converts => CheckConversion(topic, consumer.Info),
             (_, null) when step.Kind.IsShare() || NeedsQueue(step.Kind) => Fail(
                 Failure.WrongKind, $"consumer {step.Consumer} of topic {topic.Name} is an ordered one; choose another "

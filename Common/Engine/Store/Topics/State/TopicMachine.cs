@@ -58,10 +58,10 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     }
 
     /// <summary>
-    /// Timers, names, Kafka's open transactions, errors of jobs and look-aheads. All else has fixed limits.
+    /// Timers, names, Kafka's open transactions, errors of jobs and order by key. All else has fixed limits.
     /// </summary>
     public long UsedBytes => _state.Timers.UsedBytes + NameBytes + _state.Transactions.StagedBytes
-        + ((long)ErrorCopies * _state.JobErrorBytes) + _state.LookAheadBytes;
+        + ((long)ErrorCopies * _state.JobErrorBytes) + _state.KeyOrderBytes;
 
     /// <summary>The part of that which producers and idempotency keys take.</summary>
     public long NameBytes => _state.Producers.UsedBytes + _state.RequestNames.UsedBytes;
@@ -394,7 +394,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
             info.TimerPage = _state.Timers.List(topic, timers.Prefix, timers.After, limit);
         }
         if (query is { OpenJobs: true, Prefix: false })
-            info.OpenJobs = new OpenJobs { Jobs = { named?.Queue?.List(query.TakenBy) ?? [] } };
+            info.OpenJobs = named?.Queue?.List(query.JobsFrom, query.TakenBy) ?? new OpenJobs();
         else if (query is { ErrorsOf.Count: > 0, Prefix: false })
             info.OpenJobs = new OpenJobs { Jobs = { named?.Queue?.ListErrors(query.ErrorsOf) ?? [] } };
         foreach (ConsumerInfo consumer in info.Consumers)

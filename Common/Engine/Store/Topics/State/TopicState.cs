@@ -106,12 +106,20 @@ internal sealed class TopicState
     /// <summary>Open jobs of all shared consumers.</summary>
     public int JobCount { get; set; }
 
+    /// <summary>Those of them whose queues have order by key. May be read without the lock.</summary>
+    public int KeyedJobCount { get; set; }
+
+    /// <summary>The keys that are paused, in all queues.</summary>
+    public int PausedKeyCount { get; set; }
+
     /// <summary>The length of the errors that those jobs keep. May be read without the lock.</summary>
     public int JobErrorBytes { get; set; }
 
-    /// <summary>What the waiting messages of all queues take of the memory quota. May be read without the lock.
-    /// </summary>
+    /// <summary>What the keys, and the waiting and parked messages, of all queues take of the memory quota.</summary>
     public long LookAheadBytes { get; set; }
+
+    /// <summary>The same with the open jobs of queues with order by key. May be read without the lock.</summary>
+    public long KeyOrderBytes => LookAheadBytes + ((long)KeyedJobCount * Job.QuotaBytes);
 
     /// <summary>Hears of each change of a topic that has shared consumers.</summary>
     public Action<Topic>? QueuesChanged { get; set; }
@@ -492,6 +500,8 @@ internal sealed class TopicState
         Unread.Clear();
         Timers.Clear();
         JobCount = 0;
+        KeyedJobCount = 0;
+        PausedKeyCount = 0;
         JobErrorBytes = 0;
         LookAheadBytes = 0;
         Rules = new ReplayRules(CommandVersions.Topics);
@@ -537,6 +547,10 @@ internal sealed class TopicState
                 return topic.Consumers.GetValueOrDefault(job.Consumer)?.Queue?.TryLoad(job) ?? false;
             case { Waiting: { } waiting } when _byFiles.TryGetValue(waiting.Files, out Topic? topic):
                 return topic.Consumers.GetValueOrDefault(waiting.Consumer)?.Queue?.Waiting.TryLoad(waiting) ?? false;
+            case { Key: { } key } when _byFiles.TryGetValue(key.Files, out Topic? topic):
+                return topic.Consumers.GetValueOrDefault(key.Consumer)?.Queue?.KeyStates.TryLoad(key) ?? false;
+            case { Parked: { } parked } when _byFiles.TryGetValue(parked.Files, out Topic? topic):
+                return topic.Consumers.GetValueOrDefault(parked.Consumer)?.Queue?.Parked.TryLoad(parked) ?? false;
             case { Producer: { Sequences.Count: > 0 } producer }:
                 Producers.Load(producer);
                 return producer.Contents.Count == 0 || producer.Contents.Count == producer.Sequences.Count;

@@ -138,6 +138,10 @@ internal static class TopicMutants
         KeyIgnoresRunningJobs = false,
         // A queue with order by key goes on before it knows the key of a reopened job.
         UnknownKeysHoldNothing = false,
+        // A key that was served stays at the front of the line.
+        ServedKeysKeepTurn = false,
+        // A new message begins to wait if its key has room, although older ones are parked.
+        ParkedMessagesOvertaken = false,
         // Retention removes unfinished jobs.
         UnfinishedJobsTrimmed = false,
         // An attempt whose lease has lapsed does not count.
