@@ -12,6 +12,8 @@ if (args is ["work", _])
     return await HostedWorker.RunAsync(servers: args[1]);
 if (args is ["work-starved", _])
     return await StarvedWorker.RunAsync(servers: args[1]);
+if (args is ["work-flooded", _])
+    return await FloodWorker.RunAsync(servers: args[1]);
 if (args is ["work-poisoned", _])
     return await PoisonedWorker.RunAsync(servers: args[1]);
 if (args is ["work-by-http", _, _, _])
@@ -37,6 +39,7 @@ var run = new Run(
     OldPrograms = args.FirstOrDefault(one => one.StartsWith("old=", StringComparison.Ordinal))?["old=".Length..],
     HasClients = args[6] == "languages",
     HasQueues = args[6] == "queues",
+    HasFlood = args[6] == "flood",
     HasBucket = args[6] is "bucket" or "unattended",
     IsUnattended = args[6] == "unattended",
     IsIsolationOnly = args[6] == "isolation",

@@ -81,6 +81,9 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     /// <summary>Whether <see cref="QueueScenario"/> runs.</summary>
     public bool HasQueues { get; init; }
 
+    /// <summary>Whether <see cref="FloodScenario"/> runs.</summary>
+    public bool HasFlood { get; init; }
+
     /// <summary>Whether <see cref="BucketScenario"/> runs.</summary>
     public bool HasBucket { get; init; }
 

@@ -44,6 +44,7 @@ internal sealed class Scenario(Run run, World world)
                 : run.HasFarLoggers ? new DistanceScenario(run, world.Programs, world.Kv).PlayAsync
                 : run.HasClients ? new ClientScenario(run, world.Programs, world.Kv).PlayAsync
                 : run.HasQueues ? new QueueScenario(run, world.Programs, world.Kv).PlayAsync
+                : run.HasFlood ? new FloodScenario(run, world.Programs, world.Kv).PlayAsync
                 : run.IsIsolationOnly ? new IsolationScenario(run, world.Programs).PlayAsync
                 : run.IsStarvationOnly ? new StarvationScenario(run, world.Programs, world.Kv).PlayAloneAsync
                 : new Scenario(run, world).PlayAsync);
