@@ -145,12 +145,17 @@ def compare_kitchens(options: Options, command: list[str]) -> None:
 
 
 def compare_orders(options: Options, command: list[str]) -> None:
-    def measure(_: str) -> Result:
-        with Replicas("topics") as cluster:
+    def measure(programs: str) -> Result:
+        generator = command if programs == BIN else old_generator(programs)
+        with Replicas("topics", programs=programs) as cluster:
             cluster.start()
-            return json.loads(subprocess.check_output([*command, "order", ",".join(cluster.addresses), f"{options.dur}"], timeout=1800))
+            return json.loads(subprocess.check_output([*generator, "order", ",".join(cluster.addresses), f"{options.dur}"], timeout=1800))
 
-    found = runner.repeat(options, [CHORUS], measure)[CHORUS]
+    versions = runner.versions(options.old)
+    by_version = runner.repeat(options, versions, lambda name: measure(versions[name]))
+    if options.old:
+        runner.print_versions(by_version)
+    found = by_version["this version"]
     titles = ["handlers", "jobs a second, no order:", "by key:", "healthy jobs beside failing keys:", "by key / no order:", "healthy / by key:"]
     runner.print_table(titles, (
         [f"{handlers}", *(found.spread(f"{kind} {handlers}") for kind in ("unordered", "by key", "healthy")),

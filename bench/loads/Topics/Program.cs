@@ -6,6 +6,7 @@
 // idle-workers is as idle. timer-delay, timer-burst and timer-fill take a number of timers, and print JSON.
 // TopicsBench rebalance SERVERS TOPIC ROUNDS measures a Kafka group, and prints JSON.
 // TopicsBench kitchen SERVERS SECONDS measures the README's worker, and prints JSON. So does `order` for order by key.
+// TopicsBench turns SERVERS TOPIC prints JSON, after fill KEYS JOBS_PER_KEY mixed|bursts, work JOBS or latency JOBS.
 // To encrypt, BENCH_KEYS names a keyring, or for NATS a certificate and its key without their endings.
 using System.Diagnostics;
 using System.Globalization;
@@ -28,6 +29,18 @@ if (args is ["kitchen" or "order", _, var seconds])
     Console.WriteLine(await (args[0] == "order"
         ? new KeyOrderBench(Cluster(), time).RunAsync()
         : new KitchenBench(Cluster(), time).RunAsync()));
+    return;
+}
+if (args is ["turns", _, var turnsTopic, var mode, var number, ..])
+{
+    var turns = new TurnsBench(Cluster(), turnsTopic);
+    int count = int.Parse(number, CultureInfo.InvariantCulture);
+    Console.WriteLine(await (mode switch
+    {
+        "fill" => turns.FillAsync(count, int.Parse(args[5], CultureInfo.InvariantCulture), isMixed: args[6] == "mixed"),
+        "work" => turns.WorkAsync(count),
+        _ => turns.MeasureLatencyAsync(count),
+    }));
     return;
 }
 await using IBroker broker = args[0] switch
