@@ -169,17 +169,20 @@ export class WorkQueue {
   }
 
   /**
-   * Makes dead letters of all unfinished jobs of a key, and returns their number. If it fails, the key stays paused
-   * until the next purge or resume.
+   * Makes dead letters of the unfinished jobs that a key has now, and returns their number. If it fails, the key stays
+   * paused until the next purge or resume.
    * @param {string} key
    * @param {{discard?: boolean} & Abortable} options `discard` drops the jobs instead, which cannot be undone.
    */
   async purgeKey(key, { discard = false, ...options } = {}) {
     let count = 0;
+    /** @type {number[] | undefined} */
+    let ends;
     while (true) {
-      const { purged, more } = await this.#post("purge", { ...keyOf(key), discard }, options);
-      count += purged;
-      if (!more) return count;
+      const part = await this.#post("purge", { ...keyOf(key), discard, ends }, options);
+      count += part.purged;
+      if (!part.more) return count;
+      ends = part.ends;
     }
   }
 

@@ -110,11 +110,13 @@ class AsyncWorkQueue:
 
     async def purge_key(self, key: str, *, discard: bool = False) -> int:
         count = 0
+        fields = {**key_of(key), "discard": discard}
         while True:
-            part = await self._post("purge", {**key_of(key), "discard": discard})
+            part = await self._post("purge", fields)
             count += int(part["purged"])
             if not part["more"]:
                 return count
+            fields["ends"] = part["ends"]
 
     async def set_jobs_per_key(self, count: int) -> None:
         check_type("count", count, int, "an integer")
@@ -184,7 +186,7 @@ class WorkQueue:
         complete(self._calls.resume_key(key))
 
     def purge_key(self, key: str, *, discard: bool = False) -> int:
-        """Makes dead letters of all unfinished jobs of a key, or discards them, and returns their number.
+        """Makes dead letters of the unfinished jobs that a key has now, or discards them, and returns their number.
 
         If it fails, the key stays paused until the next purge or resume.
         """

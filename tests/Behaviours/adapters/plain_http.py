@@ -202,10 +202,10 @@ class Adapter:
         self._steer(topic, consumer, "resume", **only)
 
     def purge_key(self, topic, consumer, key, discard):
-        count, more = 0, True
+        count, more, ends = 0, True, None
         while more:
-            part = self._steer(topic, consumer, "purge", key=key, discard=discard)
-            count, more = count + part["purged"], part["more"]
+            part = self._steer(topic, consumer, "purge", key=key, discard=discard, ends=ends)
+            count, more, ends = count + part["purged"], part["more"], part["ends"]
         return count
 
     def set_jobs_per_key(self, topic, consumer, count):

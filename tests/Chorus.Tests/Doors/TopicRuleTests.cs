@@ -126,6 +126,30 @@ public sealed class TopicRuleTests(DoorServers servers)
         }
     }
 
+    [Fact]
+    public async Task A_purge_that_goes_on_spares_the_jobs_that_have_come_since_it_began()
+    {
+        const string Publish = "POST topic/purged/messages?batch";
+        const string Purge = "POST topic/purged/consumer/c/purge";
+        const string Job = """[{"key": "ann", "value": "paid"}]""";
+        await AskAsync(Publish, Job);
+        await AskAsync("PUT topic/purged/consumer/c", """{"order_by_key": true}""");
+        JsonNode first = await AskAsync(Purge, """{"key": "ann", "discard": true}""");
+        await AskAsync(Publish, Job);
+
+        JsonNode next = await AskAsync(Purge, $$"""{"key": "ann", "discard": true, "ends": {{first["ends"]}} }""");
+
+        Assert.Equal((1, 0, false), ((int)first["purged"]!, (int)next["purged"]!, (bool)next["more"]!));
+        Assert.Equal(1, (int)(await AskAsync(Purge, """{"key": "ann", "discard": true}"""))["purged"]!);
+        Assert.Equal("bad_request", (string?)(await AskAsync(Purge, """{"key": "ann", "ends": [-1]}"""))["code"]);
+
+        async Task<JsonNode> AskAsync(string line, string body)
+        {
+            using HttpResponseMessage response = await SendAsync(line, body: body);
+            return JsonNode.Parse(await response.Content.ReadAsStringAsync())!;
+        }
+    }
+
     private async Task<HttpResponseMessage> SendAsync(string line, string? header = null, string? body = null)
     {
         using var request = new HttpRequestMessage(new HttpMethod(line.Split(' ')[0]), line.Split(' ')[1]);

@@ -64,14 +64,17 @@ internal sealed class ConsumerAdmin(
         ApplyAsync(new TopicStep(StepOf(pauses ? Kind.PauseKey : Kind.ResumeKey)) { JobKey = key });
 
     /// <summary>Prepares the purge of the jobs that a key has now.</summary>
-    public async Task<KeyPurge> PlanPurgeAsync(ByteString key, string deadLetters)
+    /// <param name="key">The key.</param>
+    /// <param name="deadLetters">The dead-letter topic.</param>
+    /// <param name="ends">To go on with an earlier purge, its <see cref="KeyPurge.Ends"/>.</param>
+    public async Task<KeyPurge> PlanPurgeAsync(ByteString key, string deadLetters, IEnumerable<ulong>? ends = null)
     {
         TopicInfo found = await DescribeAsync().ConfigureAwait(false);
         var claim = new TopicStep(StepOf(Kind.ClaimKey))
         {
             JobKey = key,
             LeaseMs = ClaimMs,
-            Ends = { found.Partitions.Select(partition => partition.End) },
+            Ends = { ends ?? found.Partitions.Select(partition => partition.End) },
         };
         return new KeyPurge(requests, claim, OwnTopicOf(LettersIn(deadLetters)), cancellation);
     }

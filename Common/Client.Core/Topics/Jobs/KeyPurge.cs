@@ -34,6 +34,9 @@ internal sealed class KeyPurge(
     /// <summary>The jobs that it has removed from the queue.</summary>
     public long Count { get; private set; }
 
+    /// <summary>For each partition, the offset from which it leaves the jobs alone.</summary>
+    public IReadOnlyList<ulong> Ends => claim.Ends;
+
     /// <summary>Returns whether the key has no such job left.</summary>
     /// <param name="discards">Whether the jobs are dropped instead of becoming dead letters.</param>
     /// <param name="time">After this it returns at its next progress. Null: it goes on to the end.</param>

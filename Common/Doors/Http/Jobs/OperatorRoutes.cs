@@ -1,3 +1,4 @@
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
@@ -108,14 +109,27 @@ internal sealed class OperatorRoutes(TopicRequests requests, BodyBudget budget)
     public Task PurgeAsync(HttpContext context) => AnswerAsync(context, async admin =>
     {
         JsonFields fields =
-            await ReadAsync(context, "key", "key_base64", "discard", "dead_letters").ConfigureAwait(false);
+            await ReadAsync(context, "key", "key_base64", "discard", "dead_letters", "ends").ConfigureAwait(false);
         ByteString key = fields.Bytes("key") ?? throw JsonFields.Invalid("key must name the key whose jobs are purged");
         bool discards = fields.Boolean("discard") ?? false;
         string letters = await DeadLettersOfAsync(context, admin, fields.Text("dead_letters")).ConfigureAwait(false);
-        KeyPurge purge = await admin.PlanPurgeAsync(key, letters).ConfigureAwait(false);
+        KeyPurge purge = await admin.PlanPurgeAsync(key, letters, EndsOf(fields)).ConfigureAwait(false);
         bool isDone = await purge.RunAsync(discards, PurgeTime).ConfigureAwait(false);
-        return new JsonObject { ["purged"] = purge.Count, ["more"] = !isDone };
+        var ends = new JsonArray([.. purge.Ends.Select(end => (JsonNode)end)]);
+        return new JsonObject { ["purged"] = purge.Count, ["more"] = !isDone, ["ends"] = ends };
     });
+
+    // Without them, each request of a long purge would also take the jobs that have come since the first.
+    private static ulong[]? EndsOf(JsonFields fields)
+    {
+        if (fields["ends"] is not { } ends)
+            return null;
+        bool isValid = ends.ValueKind == JsonValueKind.Array && ends.GetArrayLength() <= TopicLimits.PartitionsMax
+            && ends.EnumerateArray().All(end => end.ValueKind == JsonValueKind.Number && end.TryGetUInt64(out _));
+        return isValid
+            ? [.. ends.EnumerateArray().Select(end => end.GetUInt64())]
+            : throw JsonFields.Invalid("ends must have an offset for each partition, as in the response to a purge");
+    }
 
     private static Task<DeadLetter> FindLetterAsync(DeadJobs jobs, JsonFields fields) =>
         jobs.FindAsync(PartitionOf(fields), RequiredOffsetOf(fields), fields.Integer("letter", 0, long.MaxValue));

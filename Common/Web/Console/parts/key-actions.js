@@ -43,10 +43,12 @@ function purgeKey(page, consumer, { key }, onDone) {
     async run(values, signal) {
       let total = 0;
       let hasMore = true;
+      const request = { key: values.key, discard: Boolean(values.discard) };
       while (hasMore && !signal.aborted) {
-        const { purged, more } = await post(consumer, "purge", { key: values.key, discard: Boolean(values.discard) });
+        const { purged, more, ends } = await post(consumer, "purge", request);
         total += purged;
         hasMore = more;
+        request.ends = ends;
       }
       onDone();
       const rest = hasMore ? " The key stays paused until you purge it again, or resume it." : "";
