@@ -123,6 +123,23 @@ public sealed class QueueLimitTests : IDisposable
         _world.Do(Step(Kind.EndByKey));
     }
 
+    [Fact]
+    public void A_topic_that_a_paused_key_has_filled_says_so()
+    {
+        _version = CommandVersions.KeyTurns;
+        Begin();
+        _world.Do(new TopicStep { Kind = Kind.Create, Topic = "jobs", Settings = new() { Bytes = 1 << 20 } });
+        _world.Do(Step(Kind.ShareByKey));
+        _world.Do(new TopicStep(Step(Kind.PauseKey)) { JobKey = ByteString.CopyFromUtf8("ann") });
+        var job = new TopicMessage { Key = ByteString.CopyFromUtf8("ann"), Value = ByteString.CopyFrom(new byte[999]) };
+        ByteString batch = new TopicMessages { Messages = { Enumerable.Repeat(job, 9) } }.ToByteString();
+        var publish = new TopicStep { Kind = Kind.Publish, Topic = "jobs", Messages = batch };
+
+        Response refusal = Enumerable.Range(0, 200).Select(_ => Ask(publish)).First(one => one.Code != Code.Ok);
+
+        Assert.Contains("Resume or purge the paused keys", TopicReply.Parser.ParseFrom(refusal.Payload).Message);
+    }
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

@@ -77,6 +77,8 @@ internal static class ConsumerLimits
             return CureOfDeadLetters(state, holder);
         if (holder.Info.Paused)
             return $"Run Client consumer resume {names}";
+        if (holder.Queue is { KeyStates.Paused.Count: > 0 })
+            return $"Resume or purge the paused keys that Client consumer list {names} shows, and run that consumer";
         return holder.Queue?.Find(position.Partition, position.Offset) is null
             ? "Run that consumer, or delete it if it is not used"
             : $"Run Client consumer retry {names} -job {position.Offset} -partition {position.Partition}, or the same "
