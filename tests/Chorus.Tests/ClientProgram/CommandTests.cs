@@ -39,8 +39,8 @@ public sealed class CommandTests : IDisposable
     }
 
     [Theory]
-    [InlineData("consumer pause -key")]
-    [InlineData("consumer pause orders billing -key k")]
+    [InlineData("consumer retry -key")]
+    [InlineData("consumer retry orders billing -key k")]
     [InlineData("get -key k")]
     public void A_flag_that_cannot_be_an_argument_gets_no_advice_about_hyphens(string line)
     {

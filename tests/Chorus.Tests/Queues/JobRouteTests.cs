@@ -384,10 +384,12 @@ public sealed class JobRouteTests(DoorServers servers)
         await SettleAsync("ack", [first[1]]);
 
         Assert.Equal(4, (int)Assert.Single(await TakeAsync("limit=9&lease=1h"))["offset"]!);
-        const string Held =
-            """{"held_keys":1,"held_by":[{"partition":0,"offset":0,"attempt":1,"behind":2,"key":"ann"}]}""";
+        string held = """
+            {"held_keys":1,"held_by":[{"partition":0,"offset":0,"attempt":1,"behind":2,"key":"ann"}],
+            "jobs_per_key":1,"longest":[],"paused_keys":0,"paused":[]}
+            """.ReplaceLineEndings("");
         await Waiting.UntilAsync(
-            async () => (await GetAsync($"{_topic}/consumer/c"))["order_by_key"]!.ToJsonString() == Held, "the key");
+            async () => (await GetAsync($"{_topic}/consumer/c"))["order_by_key"]!.ToJsonString() == held, "the key");
         await PostAsync("consumer/c/take?fifo=true", "", 409);
         await PostAsync("consumer/c/take?fifo=true&order_by_key=true", "", 400);
         Assert.NotNull((await PutAsync("""{"fifo": false}""", 200))["order_by_key"]);
