@@ -1,7 +1,6 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Simulation.Checks;
-using Google.Protobuf;
 
 namespace Chorus.Simulation.Topics;
 
