@@ -174,12 +174,14 @@ export class WorkQueue {
    * @param {string} key
    * @param {{discard?: boolean} & Abortable} options `discard` drops the jobs instead, which cannot be undone.
    */
-  async purgeKey(key, { discard = false, ...options } = {}) {
+  async purgeKey(key, options = {}) {
+    if (typeof options !== "object") throw new TypeError("the options must be an object, such as { discard: true }");
+    const { discard = false, ...rest } = options;
     let count = 0;
     /** @type {number[] | undefined} */
     let ends;
     while (true) {
-      const part = await this.#post("purge", { ...keyOf(key), discard, ends }, options);
+      const part = await this.#post("purge", { ...keyOf(key), discard, ends }, rest);
       count += part.purged;
       if (!part.more) return count;
       ends = part.ends;
@@ -205,7 +207,9 @@ export class WorkQueue {
    */
   async #post(action, fields, { signal, ...rest }) {
     refuseUnknown(rest);
-    const request = { path: `${this.#path}/${action}`, body: JSON.stringify(fields), signal };
+    // A purge works for seconds before it responds, and a second attempt would not count the jobs of the first.
+    const outwaitsSilence = action === "purge";
+    const request = { path: `${this.#path}/${action}`, body: JSON.stringify(fields), signal, outwaitsSilence };
     return (await this.#writes.track(this.#servers.send(request))).json;
   }
 }

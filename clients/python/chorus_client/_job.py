@@ -48,7 +48,8 @@ class PostponeJob(Exception):
     """
 
     def __init__(self, delay: Duration) -> None:
-        seconds = seconds_of(delay)
+        # Such a text comes from a header Retry-After.
+        seconds = int(delay) if isinstance(delay, str) and delay.isdecimal() else seconds_of(delay)
         check_type("delay", seconds, int | float, 'seconds, a timedelta or a text such as "90s"')
         super().__init__(delay)
         self.seconds = round(min(max(0.0, float(seconds)), DELAY_SECONDS_MAX), 3)

@@ -123,7 +123,9 @@ class AsyncWorkQueue:
         await self._write(Request(self._path, encode({"jobs_per_key": count}), method="PUT"))
 
     async def _post(self, action: str, fields: Fields) -> Any:
-        return await self._write(Request(f"{self._path}/{action}", encode(fields), method="POST"))
+        # A purge works for seconds before it responds, and a second attempt would not count the jobs of the first.
+        path, is_slow = f"{self._path}/{action}", action == "purge"
+        return await self._write(Request(path, encode(fields), method="POST", outwaits_silence=is_slow))
 
     async def _write(self, request: Request) -> Any:
         return (await self._servers.scope().writes.track(self._servers.send(request))).json
@@ -206,7 +208,7 @@ def key_of(key: str) -> Fields:
 def place_of(offset: int, partition: int | None) -> Fields:
     """Without an offset, a retry would concern all jobs."""
     check_type("offset", offset, int, "an integer")
-    return {"offset": offset, "partition": partition}
+    return {"offset": offset} if partition is None else {"offset": offset, "partition": partition}
 
 
 def description_of(consumer: Fields) -> QueueDescription:
