@@ -110,6 +110,29 @@ public sealed class QueueLimitTests : IDisposable
     }
 
     [Fact]
+    public void A_purge_gets_many_jobs_in_a_round_although_many_keys_divide_the_look_ahead()
+    {
+        _version = CommandVersions.KeyTurns;
+        Begin();
+        Publish(Enumerable.Range(0, 15_000).Select(number => $"other{number}"));
+        Publish("ann", 1_000);
+        _world.Do(Step(Kind.ShareByKey));
+        _world.Cluster.Run(3_000);
+        var claim = new TopicStep(Step(Kind.ClaimKey))
+        {
+            JobKey = ByteString.CopyFromUtf8("ann"),
+            Count = 100,
+            Ends = { 16_000 },
+        };
+
+        int share = TopicReply.Parser.ParseFrom(Ask(claim).Payload).Results[0].Jobs.Count;
+        _world.Cluster.Run(500);
+
+        Assert.InRange(share, 1, 10);
+        Assert.Equal(100, TopicReply.Parser.ParseFrom(Ask(claim).Payload).Results[0].Jobs.Count);
+    }
+
+    [Fact]
     public void A_queue_with_a_paused_key_keeps_its_order_by_key()
     {
         _version = CommandVersions.KeyTurns;
@@ -132,10 +155,10 @@ public sealed class QueueLimitTests : IDisposable
         _world.Do(Step(Kind.ShareByKey));
         _world.Do(new TopicStep(Step(Kind.PauseKey)) { JobKey = ByteString.CopyFromUtf8("ann") });
         var job = new TopicMessage { Key = ByteString.CopyFromUtf8("ann"), Value = ByteString.CopyFrom(new byte[999]) };
-        ByteString batch = new TopicMessages { Messages = { Enumerable.Repeat(job, 9) } }.ToByteString();
+        ByteString batch = new TopicMessages { Messages = { Enumerable.Repeat(job, 4) } }.ToByteString();
         var publish = new TopicStep { Kind = Kind.Publish, Topic = "jobs", Messages = batch };
 
-        Response refusal = Enumerable.Range(0, 200).Select(_ => Ask(publish)).First(one => one.Code != Code.Ok);
+        Response refusal = Enumerable.Range(0, 400).Select(_ => Ask(publish)).First(one => one.Code != Code.Ok);
 
         Assert.Contains("Resume or purge the paused keys", TopicReply.Parser.ParseFrom(refusal.Payload).Message);
     }
@@ -197,7 +220,7 @@ public sealed class QueueLimitTests : IDisposable
     {
         Publish(Enumerable.Range(0, count).Select(number => $"failing{number}"));
         _world.Do(Step(Kind.ShareByKey));
-        for (TakenJob[] jobs; (jobs = Take(count: 500, millisecondsBefore: 100)).Length > 0;)
+        for (TakenJob[] jobs; (jobs = Take(count: 250, millisecondsBefore: 100)).Length > 0;)
         {
             var release = new TopicStep(Step(Kind.Settle));
             release.Receipts.Add(jobs.Select(job => Settle(job, JobAction.Release).Receipts[0]));
@@ -223,7 +246,7 @@ public sealed class QueueLimitTests : IDisposable
     private void Publish(IEnumerable<string> keys)
     {
         IEnumerable<TopicMessage> all = keys.Select(key => new TopicMessage { Key = ByteString.CopyFromUtf8(key) });
-        foreach (TopicMessage[] batch in all.Chunk(1_000))
+        foreach (TopicMessage[] batch in all.Chunk(400))
         {
             ByteString messages = new TopicMessages { Messages = { batch } }.ToByteString();
             _world.Do(new TopicStep { Kind = Kind.Publish, Topic = "jobs", Messages = messages });

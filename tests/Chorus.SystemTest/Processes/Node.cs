@@ -10,7 +10,9 @@ internal sealed class Node
     public Node(Run run, Programs programs, string name, string program, string[] flags)
     {
         Name = name;
-        Server = new Server(run, programs, name, program, run.Soak is null ? HeapBytes : 0);
+        // The failing keys of a flood need 40 MB, and queues may take only a quarter of the memory quota.
+        long heapBytes = run.Soak is not null ? 0 : run.HasFlood ? 4 * HeapBytes : HeapBytes;
+        Server = new Server(run, programs, name, program, heapBytes);
         Disk = Path.Combine(run.Folder, name);
         (Port, Join, Transfer, Feed, Http, Memcached) = (
             programs.NewAddress(name), programs.NewAddress(name), programs.NewAddress(name), programs.NewAddress(name),

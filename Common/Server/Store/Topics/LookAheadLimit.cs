@@ -42,8 +42,11 @@ internal sealed class LookAheadLimit(TopicState state)
         return run =>
         {
             ulong keyHash = run.Info.KeyHash;
-            if (mayGrow || queue.KeyStates.Find(keyHash) is { Info.Purging: true })
-                return Math.Max(queue.ShareOf(keyHash) - run.WaitingAhead, queue.Parked.Low.Contains(run) ? 1 : 0);
+            bool isPurged = queue.KeyStates.Find(keyHash) is { Info.Purging: true };
+            // Among many keys a share has only a few messages, and a purge would need a round for each few.
+            int share = Math.Max(queue.ShareOf(keyHash), isPurged ? JobRules.KeysPerStep / 2 : 0);
+            if (mayGrow || isPurged)
+                return Math.Max(share - run.WaitingAhead, queue.Parked.Low.Contains(run) ? 1 : 0);
             return run.WaitingAhead == 0 && queue.Turns?.Find(keyHash) is not { Open.Count: > 0 } ? 1 : 0;
         };
     }
