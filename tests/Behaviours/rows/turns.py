@@ -2,7 +2,7 @@
 
 from clusters import eventually
 from operations import Job, Queue
-from table import SHARDED, Cell, expect, refused, row
+from table import PREFIX, SHARDED, Cell, expect, refused, row
 
 WORKERS = "workers"
 
@@ -77,6 +77,20 @@ def paused_key_waits(cell: Cell) -> None:
     expect(cell.client.queue(jobs, WORKERS).paused, {"ann": 2})
     cell.client.resume(jobs, WORKERS, key="ann")
     expect(cell.other.take(jobs, WORKERS), ["ann1"])
+
+
+@row(only=(PREFIX,))
+def shortened_key_is_not_taken_for_the_key(cell: Cell) -> None:
+    """A resume of a long key in the form in which it is listed is refused, instead of leaving it paused."""
+    jobs, key = cell.name("jobs"), "https://example.org/" + "x" * 100
+    cell.other.create_topic(jobs)
+    cell.other.set_jobs_per_key(jobs, WORKERS, count=1)
+    cell.other.pause(jobs, WORKERS, key=key)
+    [listed] = cell.client.queue(jobs, WORKERS).paused
+    with refused("no_job"):
+        cell.client.resume(jobs, WORKERS, key=listed)
+    cell.client.resume(jobs, WORKERS, key=key)
+    expect(cell.other.queue(jobs, WORKERS).paused, {})
 
 
 @row(SHARDED)

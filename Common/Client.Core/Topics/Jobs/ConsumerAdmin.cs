@@ -60,8 +60,23 @@ internal sealed class ConsumerAdmin(
     public Task PauseAsync(bool pauses) => ApplyAsync(StepOf(pauses ? Kind.Pause : Kind.Unpause));
 
     /// <summary>Pauses or resumes one key of a queue with order by key.</summary>
-    public Task PauseKeyAsync(ByteString key, bool pauses) =>
-        ApplyAsync(new TopicStep(StepOf(pauses ? Kind.PauseKey : Kind.ResumeKey)) { JobKey = key });
+    public async Task PauseKeyAsync(ByteString key, bool pauses)
+    {
+        await ApplyAsync(new TopicStep(StepOf(pauses ? Kind.PauseKey : Kind.ResumeKey)) { JobKey = key })
+            .ConfigureAwait(false);
+        // A caller that resumes what a listing shows must learn that this was not the key itself.
+        string text = key.ToStringUtf8();
+        if (pauses || !(text.EndsWith("...", StringComparison.Ordinal) || text.Contains('\\')))
+            return;
+        KeyCounts? keys = ConsumerIn(await DescribeAsync().ConfigureAwait(false)).Shared?.Jobs?.ByKey;
+        if (keys?.Paused.Any(one => one.Key == text) == true)
+        {
+            throw new TopicException(
+                TopicError.NoJob,
+                "that key is still paused: listings cut a key after 64 bytes and escape its control characters. "
+                    + "Give the key itself");
+        }
+    }
 
     /// <summary>Prepares the purge of the jobs that a key has now.</summary>
     /// <param name="key">The key.</param>

@@ -176,7 +176,9 @@ internal sealed class KeyTurns : KeyOrder
         counts.Paused.Add(_queue.KeyStates.Paused
             .OrderByDescending(state => (CountJobs(state), state.Info.KeyHash)).Take(PausedListedMax)
             .Select(state => BacklogOf(state, CountJobs(state))));
-        counts.Longest.Add(Longest.Select(key => BacklogOf(key.State, key.JobCount)));
+        // Until the leader has read its label, a key would pass for the empty one.
+        counts.Longest.Add(
+            Longest.Where(key => key.State is { HasLabel: true }).Select(key => BacklogOf(key.State!, key.JobCount)));
         return counts;
 
         long CountJobs(KeyState state) => Find(state.Info.KeyHash)?.JobCount ?? 0;
@@ -200,8 +202,8 @@ internal sealed class KeyTurns : KeyOrder
 
     protected override long CountBehind(Job holder) => _keys[holder.Info.KeyHash].JobCount - 1;
 
-    private static KeyBacklog BacklogOf(KeyState? state, long jobs) =>
-        new() { Key = state?.Label ?? "", Jobs = (ulong)jobs, Paused = state is { IsPaused: true } };
+    private static KeyBacklog BacklogOf(KeyState state, long jobs) =>
+        new() { Key = state.Label, Jobs = (ulong)jobs, Paused = state.IsPaused };
 
     private static void SetMember(SortedSet<KeyWork> line, KeyWork key, bool wasMember, bool isMember)
     {
