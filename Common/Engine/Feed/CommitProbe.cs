@@ -16,6 +16,9 @@ internal readonly record struct CommitAnswer(long AskedAtMicros, LogIndex LastIn
     /// <summary>See <see cref="Following.IsDetoured"/>.</summary>
     public bool IsDetoured { get; init; }
 
+    /// <summary>See <see cref="Following.HearsOnlyFollowers"/>.</summary>
+    public bool HearsOnlyFollowers { get; init; }
+
     /// <summary>A Logger's <see cref="RecorderProgress.ContactAtMicros"/> or earlier; null: not known.</summary>
     public long? ContactAtMicros { get; init; }
 
@@ -68,6 +71,7 @@ internal sealed class CommitProbe(ITransferClientTransport transport, Guid clust
         {
             Upstreams = following.Upstreams,
             IsDetoured = following.IsDetoured,
+            HearsOnlyFollowers = following.HearsOnlyFollowers,
             ContactAtMicros = following.HasContactAgeMicros ? TimeOf(following.ContactAgeMicros) : null,
             ReceivedAtMicros = following.HasReceiptAgeMicros ? TimeOf(following.ReceiptAgeMicros) : null,
         };

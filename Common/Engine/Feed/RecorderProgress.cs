@@ -39,7 +39,7 @@ internal sealed class RecorderProgress(RecordLog log, LogFollower follower, long
     /// <remarks>A start is no contact, or the followers of a Logger that restarts would call themselves live.</remarks>
     public long ContactAtMicros { get; private set; } = startMicros - IsolationMicros;
 
-    /// <summary>Whether all its contact is with a named upstream replica, which may be cut off itself.</summary>
+    /// <summary>Whether its contact, also through other Loggers, ends at a follower, which may be cut off.</summary>
     public bool HearsOnlyFollowers { get; private set; }
 
     /// <summary>When it began to look for the cluster.</summary>
@@ -58,7 +58,8 @@ internal sealed class RecorderProgress(RecordLog log, LogFollower follower, long
         if (isFetchingSnapshot || (isWritten && follower.HighestCommit <= _durable))
             DeliveredAtMicros = nowMicros;
         ContactAtMicros = isFetchingSnapshot ? nowMicros : Math.Max(ContactAtMicros, HeardClusterAt(members));
-        HearsOnlyFollowers = follower.Heard.All(source => source.Role == FeedRole.Follower) && !HearsMajority(members);
+        HearsOnlyFollowers = !follower.Heard.Any(one => one.Role == FeedRole.Leader) && !HearsMajority(members)
+            && follower.Followed is not { Role: FeedRole.Logger, Answer.HearsOnlyFollowers: false };
         if (follower.Followed is { Role: FeedRole.Logger } source)
             TakeOver(source, hasAll: isWritten && source.Commit == _durable, nowMicros);
     }

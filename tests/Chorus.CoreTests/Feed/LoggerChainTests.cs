@@ -57,9 +57,16 @@ public sealed class LoggerChainTests : IDisposable
     {
         Assert.False(_world.Following.Newest!.HearsOnlyFollowers);
 
-        (_replica.IsUp, _upstream.IsUp, _other.IsUp) = (false, false, true);
+        _replica.IsUp = false;
         _world.Pass(10 * Second);
+        Assert.False(_world.Following.Newest!.HearsOnlyFollowers);
 
+        _upstream.Following!.HearsOnlyFollowers = true;
+        _world.Pass(10 * Second);
+        Assert.True(_world.Following.Newest!.HearsOnlyFollowers);
+
+        (_upstream.IsUp, _other.IsUp) = (false, true);
+        _world.Pass(10 * Second);
         Assert.True(_world.Following.Newest!.HearsOnlyFollowers);
     }
 

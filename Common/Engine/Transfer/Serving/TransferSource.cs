@@ -98,6 +98,7 @@ internal sealed record TransferSource
             Upstreams = { report.Upstreams },
             Source = report.Source,
             IsDetoured = report.IsDetoured,
+            HearsOnlyFollowers = report.HearsOnlyFollowers,
             CommitIndex = report.Commit.Value,
         };
         // The report may be that old by now, and Loggers that ask each other in a circle must not gain time.
