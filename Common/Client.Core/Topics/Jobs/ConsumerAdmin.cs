@@ -31,11 +31,12 @@ internal sealed class ConsumerAdmin(
     /// <summary>The jobs that were handed out and are not done: by state, within each page of open jobs.</summary>
     /// <param name="state">Only those in this state; null: all.</param>
     /// <param name="deadLetters">The dead-letter topic.</param>
-    public async IAsyncEnumerable<ListedJob> ListAsync(string? state, string deadLetters)
+    /// <param name="skipped">How many the caller skips. They may lack their errors, each of which costs a read.</param>
+    public async IAsyncEnumerable<ListedJob> ListAsync(string? state, string deadLetters, int skipped = 0)
     {
         if (state != ListedJob.Dead)
         {
-            await foreach (ListedJob job in ListOpenAsync(state).ConfigureAwait(false))
+            await foreach (ListedJob job in ListOpenAsync(state, skipped).ConfigureAwait(false))
                 yield return job;
         }
         else if (TopicId != 0)
@@ -178,7 +179,7 @@ internal sealed class ConsumerAdmin(
     private ConsumerInfo ConsumerIn(TopicInfo found) => found.Consumers.FirstOrDefault(one => one.Name == consumer)
         ?? throw new TopicException(TopicError.NoConsumer, $"topic {topic} has no consumer {consumer}");
 
-    private async IAsyncEnumerable<ListedJob> ListOpenAsync(string? state)
+    private async IAsyncEnumerable<ListedJob> ListOpenAsync(string? state, int skipped)
     {
         var query = new TopicQuery { Consumers = true, Consumer = consumer, OpenJobs = true };
         do
@@ -189,7 +190,8 @@ internal sealed class ConsumerAdmin(
                 .OrderBy(job => Array.IndexOf(ListedJob.States, job.State));
             foreach (ListedJob[] page in open.Chunk(JobErrors.QueriedMax))
             {
-                foreach (ListedJob job in await AddErrorsAsync(found, page).ConfigureAwait(false))
+                skipped -= page.Length;
+                foreach (ListedJob job in skipped >= 0 ? page : await AddErrorsAsync(found, page).ConfigureAwait(false))
                     yield return job;
             }
             query.JobsFrom = found.OpenJobs?.Next;

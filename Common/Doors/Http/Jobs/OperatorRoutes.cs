@@ -31,7 +31,7 @@ internal sealed class OperatorRoutes(TopicRequests requests, BodyBudget budget)
         string letters = state is null or ListedJob.Dead
             ? await DeadLettersOfAsync(context, admin, named).ConfigureAwait(false)
             : "";
-        List<ListedJob> jobs = await admin.ListAsync(state, letters).Skip(skip).Take(limit + 1)
+        List<ListedJob> jobs = await admin.ListAsync(state, letters, skip).Skip(skip).Take(limit + 1)
             .ToListAsync(context.RequestAborted).ConfigureAwait(false);
         var json = new JsonObject
         {

@@ -25,6 +25,9 @@ internal sealed class BacklogScan(JobQueue queue)
     private readonly Queue<ParkedRun> _round = [];
     private readonly Dictionary<ParkedRun, Cursor> _cursors = [];
 
+    // The runs for which the last ranges were chosen. All low runs may be thousands more.
+    private readonly List<ParkedRun> _served = [];
+
     private static ulong RangeMessagesMax => 2 * (ulong)JobRules.KeysPerStep;
 
     /// <summary>The ranges to read next. The caller may stop early; the other runs then come first next time.</summary>
@@ -32,12 +35,14 @@ internal sealed class BacklogScan(JobQueue queue)
     public IEnumerable<MessageRange> Plan(Func<ParkedRun, int> roomOf)
     {
         BeginRoundIfOver();
+        _served.Clear();
         List<MessageRange> planned = [];
         for (int i = 0; i < PlannedRunsMax && planned.Count < RangesMax && _round.TryDequeue(out ParkedRun? run); i++)
         {
             int room = queue.Parked.Low.Contains(run) ? roomOf(run) : 0;
             if (room == 0)
                 continue;
+            _served.Add(run);
             TopicRecord.Types.Parked info = run.Info;
             ulong from = CursorOf(run).Next;
             if (planned.Exists(range => range.Has(info.Partition, from)))
@@ -57,7 +62,7 @@ internal sealed class BacklogScan(JobQueue queue)
     public List<UnparkedMessages> Match(IEnumerable<KeyRange> ranges, Func<ParkedRun, int> roomOf, int offsetsMax)
     {
         Dictionary<ParkedRun, Cursor> active = [];
-        foreach (ParkedRun run in queue.Parked.Low)
+        foreach (ParkedRun run in _served.Where(run => !run.IsRemoved))
             Activate(run);
         foreach (KeyRange range in ranges)
         {
