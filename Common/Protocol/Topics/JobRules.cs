@@ -35,6 +35,9 @@ internal static class JobRules
     /// <summary>Most new messages in one NOTE_KEYS.</summary>
     public static int KeysPerStep => ScaledLimits.Current.KeysPerStep;
 
+    /// <summary>How much of a key a listing shows.</summary>
+    public const int LabelBytesMax = 64;
+
     /// <summary>Longest delay of a retry, seven days.</summary>
     public const int DelayMsMax = 7 * 86_400_000;
 

@@ -81,14 +81,15 @@ def paused_key_waits(cell: Cell) -> None:
 
 @row(only=(PREFIX,))
 def shortened_key_is_not_taken_for_the_key(cell: Cell) -> None:
-    """A resume of a long key in the form in which it is listed is refused, instead of leaving it paused."""
+    """A long key in the form in which it is listed is refused, instead of being taken for another key."""
     jobs, key = cell.name("jobs"), "https://example.org/" + "x" * 100
     cell.other.create_topic(jobs)
     cell.other.set_jobs_per_key(jobs, WORKERS, count=1)
     cell.other.pause(jobs, WORKERS, key=key)
     [listed] = cell.client.queue(jobs, WORKERS).paused
-    with refused("no_job"):
-        cell.client.resume(jobs, WORKERS, key=listed)
+    for call in (cell.client.pause, cell.client.purge_key, cell.client.resume):
+        with refused("no_job"):
+            call(jobs, WORKERS, key=listed)
     cell.client.resume(jobs, WORKERS, key=key)
     expect(cell.other.queue(jobs, WORKERS).paused, {})
 

@@ -63,20 +63,13 @@ internal sealed class ConsumerAdmin(
     /// <summary>Pauses or resumes one key of a queue with order by key.</summary>
     public async Task PauseKeyAsync(ByteString key, bool pauses)
     {
+        if (pauses && MayBeCut(key))
+            RefuseIfListed(await DescribeAsync().ConfigureAwait(false), key);
         await ApplyAsync(new TopicStep(StepOf(pauses ? Kind.PauseKey : Kind.ResumeKey)) { JobKey = key })
             .ConfigureAwait(false);
-        // A caller that resumes what a listing shows must learn that this was not the key itself.
-        string text = key.ToStringUtf8();
-        if (pauses || !(text.EndsWith("...", StringComparison.Ordinal) || text.Contains('\\')))
-            return;
-        KeyCounts? keys = ConsumerIn(await DescribeAsync().ConfigureAwait(false)).Shared?.Jobs?.ByKey;
-        if (keys?.Paused.Any(one => one.Key == text) == true)
-        {
-            throw new TopicException(
-                TopicError.NoJob,
-                "that key is still paused: listings cut a key after 64 bytes and escape its control characters. "
-                    + "Give the key itself");
-        }
+        // If it is still listed, it was certainly not the key itself, so this can cover escapes too.
+        if (!pauses && (MayBeCut(key) || key.Span.Contains((byte)'\\')))
+            RefuseIfListed(await DescribeAsync().ConfigureAwait(false), key, onlyPaused: true);
     }
 
     /// <summary>Prepares the purge of the jobs that a key has now.</summary>
@@ -86,6 +79,8 @@ internal sealed class ConsumerAdmin(
     public async Task<KeyPurge> PlanPurgeAsync(ByteString key, string deadLetters, IEnumerable<ulong>? ends = null)
     {
         TopicInfo found = await DescribeAsync().ConfigureAwait(false);
+        if (MayBeCut(key))
+            RefuseIfListed(found, key);
         var claim = new TopicStep(StepOf(Kind.ClaimKey))
         {
             JobKey = key,
@@ -153,6 +148,22 @@ internal sealed class ConsumerAdmin(
 
     private static TopicException NoJob(TopicStep place, string why) =>
         new(TopicError.NoJob, $"job {place.Offset} of partition {place.Partition} {why}");
+
+    private static bool MayBeCut(ByteString key) => key.Length > JobRules.LabelBytesMax && key.Span.EndsWith("..."u8);
+
+    private void RefuseIfListed(TopicInfo found, ByteString key, bool onlyPaused = false)
+    {
+        if (ConsumerIn(found).Shared?.Jobs?.ByKey is not { } keys)
+            return;
+        string text = key.ToStringUtf8();
+        if (keys.Paused.Concat(onlyPaused ? [] : keys.Longest).Any(one => one.Key == text))
+        {
+            throw new TopicException(
+                TopicError.NoJob,
+                $"that is not the key: listings cut a key after {JobRules.LabelBytesMax} bytes, and escape its control "
+                    + "characters. Give the key itself");
+        }
+    }
 
     private DeadLetterTopic LettersIn(string name) => new(requests, name, topic, consumer);
 

@@ -10,8 +10,6 @@ internal static class MessageKeys
     /// <summary>The hash of a message without a key, which has no order.</summary>
     public const ulong None = 0;
 
-    private const int LabelBytesMax = 64;
-
     /// <summary>For dictionaries of hashes. Producers choose the keys, and must not be able to fill a bucket.</summary>
     public static IEqualityComparer<ulong> Comparer { get; } = new SeededComparer();
 
@@ -33,21 +31,21 @@ internal static class MessageKeys
 
     /// <summary>The part of a key that decides its label.</summary>
     public static ReadOnlySpan<byte> BeginningOf(ReadOnlySpan<byte> key) =>
-        key[..Math.Min(key.Length, LabelBytesMax + 1)];
+        key[..Math.Min(key.Length, JobRules.LabelBytesMax + 1)];
 
     /// <summary>The label of a key. It depends on the runtime's tables of Unicode, so <c>Apply</c> must not call this.
     /// </summary>
     public static string LabelOfKey(ReadOnlySpan<byte> key)
     {
         var label = new StringBuilder();
-        string text = ByteText.Show(ByteText.Decode(key[..Math.Min(key.Length, LabelBytesMax)]));
+        string text = ByteText.Show(ByteText.Decode(key[..Math.Min(key.Length, JobRules.LabelBytesMax)]));
         foreach (Rune letter in text.EnumerateRunes())
         {
             bool isInvisible = Rune.GetUnicodeCategory(letter) is UnicodeCategory.Control or UnicodeCategory.Format
                 or UnicodeCategory.LineSeparator or UnicodeCategory.ParagraphSeparator;
             label.Append(isInvisible ? $"\\u{letter.Value:x4}" : letter.ToString());
         }
-        return key.Length > LabelBytesMax ? $"{label}..." : label.ToString();
+        return key.Length > JobRules.LabelBytesMax ? $"{label}..." : label.ToString();
     }
 
     private sealed class SeededComparer : IEqualityComparer<ulong>
