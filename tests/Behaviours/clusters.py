@@ -363,7 +363,8 @@ class RecordedStore(ShardedStore):
 
     def recorded_keys(self, prefix: str) -> set[str]:
         """The keys whose writes the Logger has, in either shard."""
-        commands = ([PROGRAMS / "Logger", "dump", one, "-key", prefix] for one in self.folder.glob("data/log*"))
+        folders = self.folder.glob("data/log*")
+        commands = ([str(PROGRAMS / "Logger"), "dump", str(folder), "-key", prefix] for folder in folders)
         dumps = (subprocess.run(command, capture_output=True, text=True, check=False).stdout for command in commands)
         return {key for dump in dumps for key in re.findall(rf"{re.escape(prefix)}\w+", dump)}
 
