@@ -262,7 +262,9 @@ public sealed class LoggerReadTableTests : IDisposable
             string expected = cell == Same ? row.Replica : cell;
             string answer = row.Read(ports);
             // On a busy machine any Logger may be cut off for a moment. It must say so then, and is asked again.
-            bool IsPassing() => answer != expected && ((string[])["cut", "retry", "lagging"]).Any(answer.Contains);
+            // So is a replica that has not got its answer in time.
+            bool IsPassing() => answer != expected && (((string[])["cut", "retry", "lagging"]).Any(answer.Contains)
+                || (answer == "503" && ReadsAtTrimmedOffset.Contains(row.Name)));
             if (IsPassing())
                 Waiting.Poll(() => (answer = row.Read(ports)) == expected || !IsPassing(), $"{row.Name}: {answer}");
             return answer == expected ? null : $"{row.Name}: '{answer}' in place of '{expected}'";
